@@ -35,13 +35,13 @@ const MOST_READABLE: usize = 10;
 pub(crate) struct Conflict {
     /// The name of the algorithm.
     pub(crate) by: &'static str,
-    pub(crate) evidence: Evidence,
+    pub(crate) evidence: BlamedCalls,
     /// The steps that the decision took.
     pub(crate) spent: u64,
 }
 
 /// The calls that an algorithm blames, by their places.
-pub(crate) enum Evidence {
+pub(crate) enum BlamedCalls {
     /// The calls in conflict, with their dependencies.
     Specialised(Vec<u32>),
     /// Like `Specialised`, after the search for an earlier conflict. Holds the time of the last
@@ -59,12 +59,12 @@ impl Conflict {
     /// Estimates the number of calls in the counterexample.
     pub(crate) fn size(&self) -> usize {
         match &self.evidence {
-            Evidence::Specialised(calls)
-            | Evidence::Cut(calls, _)
-            | Evidence::Register { calls, .. }
-            | Evidence::Shrunk(Counterexample { calls, .. }) => calls.len(),
+            BlamedCalls::Specialised(calls)
+            | BlamedCalls::Cut(calls, _)
+            | BlamedCalls::Register { calls, .. }
+            | BlamedCalls::Shrunk(Counterexample { calls, .. }) => calls.len(),
             // The counterexample may need every call before the blocked one.
-            Evidence::Searched(stuck) => stuck.map_or(usize::MAX, |place| place as usize + 1),
+            BlamedCalls::Searched(stuck) => stuck.map_or(usize::MAX, |place| place as usize + 1),
         }
     }
 }
@@ -105,22 +105,24 @@ pub(crate) fn prove(
         Prover { by: conflict.by, spent: conflict.spent, confirming_steps, options, budget };
 
     // A specialised algorithm needs the effects only of the calls in conflict.
-    if !matches!(conflict.evidence, Evidence::Specialised(_) | Evidence::Cut(..)) {
+    if !matches!(conflict.evidence, BlamedCalls::Specialised(_) | BlamedCalls::Cut(..)) {
         compute_all_effects(history);
     }
     loop {
         conflict.evidence = match &conflict.evidence {
-            Evidence::Specialised(calls) => prover.cut_specialised(history, calls.clone()),
-            Evidence::Register { policy, calls, stuck } => {
+            BlamedCalls::Specialised(calls) => prover.cut_specialised(history, calls.clone()),
+            BlamedCalls::Register { policy, calls, stuck } => {
                 let near = stuck.and_then(|stuck| prover.guess(history, stuck));
                 let shrink = || prover.shrink_register(history, *policy, calls.clone());
-                Evidence::Shrunk(near.unwrap_or_else(shrink))
+                BlamedCalls::Shrunk(near.unwrap_or_else(shrink))
             }
-            Evidence::Searched(stuck) => {
-                Evidence::Shrunk(prover.shrink(history, Start::Searched(*stuck)))
+            BlamedCalls::Searched(stuck) => {
+                BlamedCalls::Shrunk(prover.shrink(history, Start::Searched(*stuck)))
             }
-            Evidence::Cut(calls, horizon) => return prover.confirm_cut(history, calls, *horizon),
-            Evidence::Shrunk(counterexample) => return prover.confirm(history, counterexample),
+            BlamedCalls::Cut(calls, horizon) => {
+                return prover.confirm_cut(history, calls, *horizon);
+            }
+            BlamedCalls::Shrunk(counterexample) => return prover.confirm(history, counterexample),
         };
         conflict.by = prover.by;
     }
@@ -193,7 +195,11 @@ impl Prover<'_> {
     }
 
     /// Looks for the earliest conflict of a specialised algorithm, which needs no shrinking.
-    fn cut_specialised(&mut self, history: &mut KeyHistory<'_>, mut calls: Vec<u32>) -> Evidence {
+    fn cut_specialised(
+        &mut self,
+        history: &mut KeyHistory<'_>,
+        mut calls: Vec<u32>,
+    ) -> BlamedCalls {
         let is_earliest = self.find_earliest_conflict(history, &mut calls, &|horizon, budget| {
             let started: Vec<u32> = (0..history.calls.started_by(horizon) as u32).collect();
             // Only the verdict on the prefix matters, not its legal order.
@@ -202,20 +208,20 @@ impl Prover<'_> {
         });
         let end = history.last_end(&calls);
         if !is_earliest || !history.has_touching_calls() {
-            return Evidence::Cut(calls, is_earliest.then_some(end));
+            return BlamedCalls::Cut(calls, is_earliest.then_some(end));
         }
         // An excerpt is shorter than what the search would find.
         if excerpt(&*history.calls, &calls).is_some() {
-            return Evidence::Cut(calls, None);
+            return BlamedCalls::Cut(calls, None);
         }
 
         compute_all_effects(history);
         match self.search_before(history, end) {
-            SearchOutcome::Legal(_) => Evidence::Cut(calls, Some(end)),
-            SearchOutcome::Halted(_) => Evidence::Cut(calls, None),
+            SearchOutcome::Legal(_) => BlamedCalls::Cut(calls, Some(end)),
+            SearchOutcome::Halted(_) => BlamedCalls::Cut(calls, None),
             SearchOutcome::Illegal => {
                 self.by = SEARCH;
-                Evidence::Searched(None)
+                BlamedCalls::Searched(None)
             }
         }
     }

@@ -11,7 +11,7 @@ use crate::fast::blocks::{self, AmbiguityPolicy};
 use crate::key::KeyHistory;
 use crate::key::coarse::{CoarseTimes, lower_extreme_times};
 use crate::problem::Problem;
-use crate::proof::{Conflict, Evidence};
+use crate::proof::{BlamedCalls, Conflict};
 use crate::search::{MOST_CONFIRMED, Progress, Rules, SearchOutcome, search};
 use crate::shrink::{self, Counterexample};
 use crate::{Finding, Options, UnknownKey};
@@ -80,7 +80,7 @@ fn try_algorithms(
         Finding::Declined(why) => attempts.declined = Some(why),
         Finding::Legal { by, order } => return Ok(legal(history, by, &order, options)),
         Finding::Illegal { by, calls } => {
-            return Ok(illegal(by, Evidence::Specialised(calls), budget));
+            return Ok(illegal(by, BlamedCalls::Specialised(calls), budget));
         }
     }
 
@@ -106,7 +106,7 @@ fn try_algorithms(
     match found {
         SearchOutcome::Legal(order) => return Ok(legal(history, SEARCH, &order, options)),
         SearchOutcome::Illegal if coarse.is_none() => {
-            return Ok(illegal(SEARCH, Evidence::Searched(progress.stuck), budget));
+            return Ok(illegal(SEARCH, BlamedCalls::Searched(progress.stuck), budget));
         }
         SearchOutcome::Halted(halt) if halt != Halt::Steps => return Err(halt),
         SearchOutcome::Illegal | SearchOutcome::Halted(_) => {}
@@ -125,7 +125,7 @@ fn try_algorithms(
         SearchOutcome::Legal(order) => Ok(legal(history, SEARCH, &order, options)),
         SearchOutcome::Illegal => {
             let evidence =
-                counterexample.map_or(Evidence::Searched(progress.stuck), Evidence::Shrunk);
+                counterexample.map_or(BlamedCalls::Searched(progress.stuck), BlamedCalls::Shrunk);
             Ok(illegal(SEARCH, evidence, budget))
         }
         SearchOutcome::Halted(halt) => Err(halt),
@@ -175,7 +175,7 @@ fn try_registers(
         Finding::Legal { by, order } => Some(legal(history, by, &order, options)),
         Finding::Illegal { by, calls } => {
             let stuck = attempts.progress.stuck;
-            Some(illegal(by, Evidence::Register { policy, calls, stuck }, budget))
+            Some(illegal(by, BlamedCalls::Register { policy, calls, stuck }, budget))
         }
     })
 }
@@ -342,7 +342,7 @@ fn guess_counterexample(
     }))
 }
 
-fn illegal(by: &'static str, evidence: Evidence, budget: &Budget<'_>) -> Decision {
+fn illegal(by: &'static str, evidence: BlamedCalls, budget: &Budget<'_>) -> Decision {
     Decision::Illegal(Conflict { by, evidence, spent: budget.spent() })
 }
 

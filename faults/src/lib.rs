@@ -65,10 +65,12 @@ pub use environment::{CommandCall, CommandStep, Commands};
 pub use environment::{Disturbance, PacketCounts, Packets};
 pub use environment::{Leaders, Processes, Run};
 pub use error::{BoxFuture, EnvironmentError, TryFuture};
-pub use fault::{Budget, Capability, Claim, Class, Context, Evidence, Fault, Load, NodeKind};
+pub use fault::{
+    Budget, Capability, Claim, Class, Fault, FaultContext, FaultEvidence, Load, NodeKind,
+};
 pub use message::Messages;
 pub use moments::names::{matches, path_kind};
-pub use moments::{Aim, Catalog, Growth, Moment, MomentLog};
+pub use moments::{Aim, CatalogGrowth, Moment, MomentCatalog, MomentLog};
 pub use nemesis::{Nemesis, Playback, PlayedSchedule};
 pub use network::link::{
     ClientConnection, ClientCounters, ClientRule, Heal, Link, LinkCounters, LinkMode, LinkRule,
@@ -79,6 +81,6 @@ pub use network::shape::PartitionShape;
 pub use random::Random;
 pub use schedule::budget::Counting;
 pub use schedule::budget::UNCOUNTED_END;
-pub use schedule::settings::{Intensity, ScheduleError, Settings};
+pub use schedule::settings::{Intensity, ScheduleError, ScheduleSettings};
 pub use schedule::{Round, Schedule};
 pub use target::{Target, minority, resolve};

@@ -3,7 +3,7 @@
 use crate::class_name::{KILL, PAUSE};
 use crate::entry::Entry;
 use crate::environment::{Cause, Receipt};
-use crate::moments::{Catalog, Growth, Moment, MomentLog};
+use crate::moments::{CatalogGrowth, Moment, MomentCatalog, MomentLog};
 use crate::network::shape::PartitionShape;
 use crate::schedule::{Round, Schedule};
 use crate::target::Target;
@@ -40,8 +40,8 @@ pub(crate) fn load(stored: &Value) -> Value {
 /// The `moments.json` of a run in version 1.
 #[derive(Deserialize)]
 pub struct FirstMomentLog {
-    catalog: Catalog,
-    growth: Vec<Growth>,
+    catalog: MomentCatalog,
+    growth: Vec<CatalogGrowth>,
     /// All rounds, or only the strikes if the plan lists the others. An empty one was a stretch without faults.
     strikes: Vec<Schedule>,
     #[serde(default)]

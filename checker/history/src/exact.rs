@@ -156,7 +156,7 @@ impl Decimal {
     /// Parses a number. Returns `None` if the exponent does not fit into 64 bits.
     fn of(token: &str) -> Option<Self> {
         let negative = token.starts_with('-');
-        let unsigned = token.strip_prefix('-').unwrap_or(token);
+        let unsigned = token.trim_prefix('-');
         let (mantissa, exponent) = unsigned.split_once(['e', 'E']).unwrap_or((unsigned, "0"));
         let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
         let all = format!("{whole}{fraction}");
@@ -264,13 +264,11 @@ fn is_of_number(byte: u8) -> bool {
 fn is_number(token: &str) -> bool {
     let (mantissa, exponent) = token.split_once(['e', 'E']).unwrap_or((token, "0"));
     let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, "0"));
-    is_integer(whole)
-        && is_digits(fraction)
-        && is_digits(exponent.strip_prefix(['+', '-']).unwrap_or(exponent))
+    is_integer(whole) && is_digits(fraction) && is_digits(exponent.trim_prefix(['+', '-']))
 }
 
 fn is_integer(token: &str) -> bool {
-    let digits = token.strip_prefix('-').unwrap_or(token);
+    let digits = token.trim_prefix('-');
     is_digits(digits) && (digits.len() == 1 || !digits.starts_with('0'))
 }
 

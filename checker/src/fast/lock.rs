@@ -88,7 +88,7 @@ pub(crate) fn lock(
 /// Pairs the acquires and releases of one owner, and adds them to `holds`. Fails if these calls are
 /// illegal on their own or cannot be paired.
 fn pair_holds(calls: &[OwnerCall], holds: &mut Vec<Hold>) -> Result<(), Finding> {
-    if calls.windows(2).any(|pair| pair[0].span.end >= pair[1].span.start) {
+    if calls.array_windows().any(|[earlier, later]| earlier.span.end >= later.span.start) {
         return Err(Finding::Declined("two operations of the same owner overlap"));
     }
 

@@ -17,7 +17,7 @@ impl<'a, T: Ord> AddLookup<'a, T> {
         is_initial: impl Fn(&T) -> bool,
     ) -> Result<Self, Vec<(Span, &'a T)>> {
         calls.sort_by(|a, b| a.1.cmp(b.1));
-        let has_duplicate = calls.windows(2).any(|pair| pair[0].1 == pair[1].1);
+        let has_duplicate = calls.array_windows().any(|[earlier, later]| earlier.1 == later.1);
         let repeats_initial = calls.iter().any(|(_, element)| is_initial(element));
         if has_duplicate || repeats_initial { Err(calls) } else { Ok(Self { sorted: calls }) }
     }

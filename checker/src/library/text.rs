@@ -37,7 +37,7 @@ impl Typesetter for PlainText {
             let space = rest[..limit + next.len_utf8()].rfind(' ').filter(|at| *at > 0);
             let (line, after) = rest.split_at(space.unwrap_or(limit));
             lines.push(line.to_owned());
-            rest = after.strip_prefix(' ').unwrap_or(after);
+            rest = after.trim_prefix(' ');
         }
         lines.push(rest.to_owned());
         lines

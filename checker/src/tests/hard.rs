@@ -9,6 +9,7 @@ use crate::problem::Problem;
 use crate::search::{Rules, SearchOutcome, search};
 use crate::specs::register::{Op, Register, Ret};
 use crate::{Answer, Call, CheckResult, Limits, Options, SequentialSpec, Verdict, linearizable};
+use std::assert_matches;
 
 type Wide = Register<u64>;
 
@@ -183,6 +184,6 @@ fn sums_of_many_open_adds_are_not_searched_in_breadth() {
         let mut budget = Budget::new(limits, &|| false);
         let (found, progress) = search(&key_history, &problem, Rules::ALL, &mut budget);
         println!("{adds} adds: {} steps, {} configurations", budget.spent(), progress.explored);
-        assert!(matches!(found, SearchOutcome::Legal(_)), "{adds} adds: {found:?}");
+        assert_matches!(found, SearchOutcome::Legal(_), "{adds} adds: {found:?}");
     }
 }

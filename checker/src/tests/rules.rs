@@ -7,6 +7,7 @@ use crate::budget::Budget;
 use crate::problem::Problem;
 use crate::search::{Rules, SearchOutcome, search};
 use crate::{Call, Limits};
+use std::assert_matches;
 
 /// Returns the settings to compare: all rules, no rules, and all rules except one.
 fn settings() -> [(&'static str, Rules); 12] {
@@ -113,7 +114,7 @@ fn an_order_once_found_is_not_lost_to_a_limit() {
         };
 
         let (found, _, spent) = within(u64::MAX);
-        assert!(matches!(found, SearchOutcome::Legal(_)), "seed {seed}: {found:?}");
+        assert_matches!(found, SearchOutcome::Legal(_), "seed {seed}: {found:?}");
 
         for steps in spent.saturating_sub(120)..=spent {
             let (found, returns, _) = within(steps);

@@ -11,6 +11,7 @@ use crate::problem::Problem;
 use crate::search::{Progress, Rules, SearchOutcome, search};
 use crate::specs::register::{Op, Ret};
 use crate::{Answer, Budget, Call, Limits, SequentialSpec, Spec};
+use std::assert_matches;
 
 const STATES: u64 = 3;
 
@@ -158,6 +159,6 @@ fn stalled_writes_wait_for_their_turn() {
     }
 
     let (found, progress) = run(&WithoutShapes(EMPTY), &without_shapes(&calls), Rules::ALL);
-    assert!(matches!(found, SearchOutcome::Legal(_)), "{found:?}");
+    assert_matches!(found, SearchOutcome::Legal(_));
     assert_eq!(progress.explored, calls.len() as u64, "the search never backtracks");
 }

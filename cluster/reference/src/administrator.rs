@@ -27,7 +27,7 @@ use workloads::BoxFuture;
 #[must_use]
 pub(crate) fn decode_id(number: u64) -> Option<Member> {
     let node = u16::try_from(number % ID_STEP).ok().filter(|node| *node != 0)?;
-    Some(Member { node: NodeId(node), life: u32::try_from(number / ID_STEP).ok()? })
+    Some(Member { node: NodeId(node), incarnation: u32::try_from(number / ID_STEP).ok()? })
 }
 
 /// An admin client that opens a new connection for each call, because calls are rare and nodes
@@ -139,8 +139,8 @@ mod tests {
 
     #[test]
     fn a_number_tells_the_node_and_its_life() {
-        for (node, life) in [(1, 0), (9, 0), (3, 1), (3, 9)] {
-            let original = Member { node: NodeId(node), life };
+        for (node, incarnation) in [(1, 0), (9, 0), (3, 1), (3, 9)] {
+            let original = Member { node: NodeId(node), incarnation };
             assert_eq!(decode_id(encode_id(original)), Some(original));
         }
         assert_eq!((decode_id(0), decode_id(2000)), (None, None), "neither number names a node");

@@ -320,6 +320,7 @@ impl Drop for RestoredNode {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     #[test]
     fn a_node_is_accused_only_if_it_gave_a_reason_of_its_own() {
@@ -349,9 +350,9 @@ mod tests {
         let folder = TrialFolder::create(&path).unwrap();
         fs::write(folder.backup(), [7; 200]).unwrap();
         let damaged = restore_and_read(Arc::new(folder), None).await;
-        assert!(matches!(damaged, Err(RestoreFailure::Refused(_))), "{damaged:?}");
+        assert_matches!(damaged, Err(RestoreFailure::Refused(_)));
         let folder = TrialFolder::create(&path).expect("the first folder was removed");
         let missing = restore_and_read(Arc::new(folder), None).await;
-        assert!(matches!(missing, Err(RestoreFailure::Machine(_))), "{missing:?}");
+        assert_matches!(missing, Err(RestoreFailure::Machine(_)));
     }
 }

@@ -40,7 +40,7 @@ use cluster::bug::{Bug, LayerBug};
 use faults::{Budget, Capability, Member};
 use mechanisms::netns;
 use recording::ring;
-use records::messages::Format;
+use records::messages::MessageFormat;
 use records::values::exit::Failure;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -104,9 +104,10 @@ impl System for Reference {
         let mut args = vec!["node".to_owned()];
         let mut flag = |name: &str, value: String| args.push(format!("--{name}={value}"));
 
-        // A node that is replaced joins as a new member. Its `life`, or incarnation, counts the replacements.
+        // A node that is replaced joins as a new member. Its incarnation counts the replacements.
         let joins_later = spec.incarnation > 0;
-        let member_id = |node, life| administrator::encode_id(Member { node, life }).to_string();
+        let member_id =
+            |node, incarnation| administrator::encode_id(Member { node, incarnation }).to_string();
         flag("id", member_id(spec.node, spec.incarnation));
         flag("data", spec.data.display().to_string());
         for (peer, address) in &spec.peers {
@@ -116,8 +117,8 @@ impl System for Reference {
             flag(name, format!("{}={address}", member_id(*peer, 0)));
             if settings.replaceable {
                 // Every future replacement of the peer has a new ID, but the same address.
-                for life in 1..=INCARNATIONS {
-                    flag("dial", format!("{}={address}", member_id(*peer, life)));
+                for incarnation in 1..=INCARNATIONS {
+                    flag("dial", format!("{}={address}", member_id(*peer, incarnation)));
                 }
             }
         }
@@ -219,7 +220,7 @@ fn profile() -> Profile {
             program: Some(PathBuf::from(OWN_PROGRAM)),
             has_variants: true,
             takes_settings: true,
-            messages: Some(Format { describe: messages::describe, is_counted: false }),
+            messages: Some(MessageFormat { describe: messages::describe, is_counted: false }),
             fastest_timing: Some(Timing { heartbeat, election }),
             // This is roughly the number of log entries that are written in one second. After a snapshot, the log keeps
             // half that many. A node that was down for one or two seconds therefore needs a snapshot to catch up.

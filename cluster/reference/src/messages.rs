@@ -16,9 +16,11 @@ pub fn record() {
                 // The ID that `sent` returns is not needed: it is computed again from the receiver and the bytes.
                 Step::Sent => _ = ring::sent(node(from), node(to), bytes),
                 Step::Delivered => {
-                    ring::ended(ring::Step::Delivered, MessageId::new(node(to), bytes))
+                    ring::ended(ring::RingStep::Delivered, MessageId::new(node(to), bytes))
                 }
-                Step::Dropped => ring::ended(ring::Step::Dropped, MessageId::new(node(to), bytes)),
+                Step::Dropped => {
+                    ring::ended(ring::RingStep::Dropped, MessageId::new(node(to), bytes))
+                }
             }
         });
     }

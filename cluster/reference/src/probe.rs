@@ -1,7 +1,7 @@
 //! Reads a node's status and the digests of its state over its admin service.
 
 use super::administrator::decode_id;
-use clients::grpc::UnaryConnection;
+use clients::grpc_connection::UnaryConnection;
 use cluster::proto::{self, ReadStateRequest, ReadStateResponse, StatusRequest, StatusResponse};
 use history::NodeId;
 use prost::Message;

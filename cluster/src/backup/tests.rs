@@ -1,10 +1,10 @@
 //! Tests of backup files and restores, without a running cluster.
 
-use std::fs;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::{assert_matches, fs};
 
 use bytes::Bytes;
 use tempfile::{TempDir, tempdir};
@@ -251,8 +251,9 @@ fn a_restore_that_is_killed_midway_leaves_no_cluster_and_can_be_repeated() {
         assert_eq!(store.read(b"a"), Some("3".into()));
     }
 
-    assert!(
-        matches!(restore(&path, &target, |_| {}), Err(BackupError::Refused(_))),
+    assert_matches!(
+        restore(&path, &target, |_| {}),
+        Err(BackupError::Refused(_)),
         "the target is in use now"
     );
 }
@@ -267,7 +268,7 @@ fn a_restore_keeps_an_existing_directory_and_refuses_what_cannot_work() {
     let address = Some(([127, 0, 0, 1], 7101).into());
     let twice = Target { founders: [(1, address), (2, address)].into(), ..Target::new(&data) };
     for target in [twice, Target::new(&path)] {
-        assert!(matches!(restore(&path, &target, |_| {}), Err(BackupError::Refused(_))));
+        assert_matches!(restore(&path, &target, |_| {}), Err(BackupError::Refused(_)));
     }
 
     let before = data.metadata().unwrap();

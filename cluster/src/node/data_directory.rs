@@ -144,6 +144,7 @@ mod tests {
     use super::*;
     use crate::bug::Bugs;
     use crate::wal::{Directory, SEGMENT_HEADER_SIZE};
+    use std::assert_matches;
 
     #[test]
     fn a_torn_tail_prevents_a_start_only_with_the_bug() {
@@ -159,7 +160,7 @@ mod tests {
         let bugs = Bugs::NONE.with_layer(LayerBug::TornTailIsDamage);
         start(bugs).unwrap();
         disk.open("wal-00000001").unwrap().write(SEGMENT_HEADER_SIZE as u64, &[17]).unwrap();
-        assert!(matches!(start(bugs), Err(NodeError::Wal(WalError::Damaged { .. }))));
+        assert_matches!(start(bugs), Err(NodeError::Wal(WalError::Damaged { .. })));
         // A start without the bug cuts the tail off, so the next start with the bug succeeds too.
         start(Bugs::NONE).unwrap();
         start(bugs).unwrap();

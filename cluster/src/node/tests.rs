@@ -1,6 +1,7 @@
 //! Tests of a single node on a simulated disk: it keeps what it acknowledged, and reports disk
 //! errors.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::thread::JoinHandle;
@@ -206,7 +207,7 @@ async fn lost_at_power_cut(ignore_syncs: bool, snapshot_entries: u64) -> usize {
         for number in 0..5 {
             let key = format!("{incarnation}-{number}");
             let response = retry_until_leader(&mut client, write(&key)).await;
-            assert!(matches!(response.outcome, Some(response::Outcome::Done(_))), "{response:?}");
+            assert_matches!(response.outcome, Some(response::Outcome::Done(_)), "{response:?}");
             acknowledged.push(key);
         }
         let image = disk.image();
@@ -343,7 +344,7 @@ async fn a_node_whose_log_fails_says_unknown_and_ends() {
     assert_eq!(error.reason(), Reason::StorageFailed);
 
     let error = node.thread.join().unwrap().unwrap_err();
-    assert!(matches!(error, NodeError::Storage(_)), "{error}");
+    assert_matches!(error, NodeError::Storage(_), "{error}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -435,7 +436,7 @@ async fn on_a_full_disk_writes_are_refused_reads_are_not_and_both_work_when_ther
     let before = status().await;
     assert!(before.disk_full && before.role() == Role::Leader, "{before:?}");
     let value = execute(&mut client, read("k")).await;
-    assert!(matches!(value.outcome, Some(response::Outcome::Read(_))), "{value:?}");
+    assert_matches!(value.outcome, Some(response::Outcome::Read(_)), "{value:?}");
 
     let session = client.open_session(OpenSessionRequest::default()).await.unwrap().into_inner();
     let Some(open_session_response::Outcome::Error(error)) = session.outcome else {
@@ -449,7 +450,7 @@ async fn on_a_full_disk_writes_are_refused_reads_are_not_and_both_work_when_ther
     stand_still_until(|| disk.names().unwrap() != files);
     while status().await.disk_full {}
     let response = execute(&mut client, write("after")).await;
-    assert!(matches!(response.outcome, Some(response::Outcome::Done(_))), "{response:?}");
+    assert_matches!(response.outcome, Some(response::Outcome::Done(_)), "{response:?}");
     assert_eq!(status().await.term, before.term, "it led all the time");
     node.stop().unwrap();
 }
@@ -476,7 +477,7 @@ async fn a_snapshot_that_finds_no_space_is_taken_later() {
     // Although the disk is full, the current log segment still has space for this many entries.
     for number in 0..14 {
         let response = retry_until_leader(&mut client, write(&number.to_string())).await;
-        assert!(matches!(response.outcome, Some(response::Outcome::Done(_))), "{response:?}");
+        assert_matches!(response.outcome, Some(response::Outcome::Done(_)), "{response:?}");
     }
     sleep(Duration::from_millis(100)).await;
     assert_eq!(snapshots(), [""; 0], "nothing is left of it");

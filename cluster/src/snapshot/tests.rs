@@ -1,5 +1,6 @@
 //! Tests of snapshot files on the simulated disk, and with damaged data.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -125,7 +126,7 @@ fn a_power_loss_in_the_start_after_a_kill_leaves_a_snapshot() {
 #[test]
 fn with_the_bug_snapshot_in_place_a_crash_leaves_half_a_file_and_the_start_is_refused() {
     let error = crash_everywhere(Bug::SnapshotInPlace.into()).unwrap_err();
-    assert!(matches!(error, SnapshotError::Damaged { .. }), "{error}");
+    assert_matches!(error, SnapshotError::Damaged { .. }, "{error}");
     assert!(error.to_string().contains("snapshot-00000000000000000009"), "{error}");
 }
 
@@ -140,7 +141,7 @@ fn a_file_with_any_bit_flipped_or_cut_anywhere_is_refused() {
     let refuse = |bytes: Vec<u8>, what: &str| {
         disk.put(&name, bytes);
         let error = files.load().expect_err(what);
-        assert!(matches!(error, SnapshotError::Damaged { .. }), "{what}: {error}");
+        assert_matches!(error, SnapshotError::Damaged { .. }, "{what}: {error}");
     };
 
     for at in 0..whole.len() {
@@ -361,7 +362,7 @@ fn a_disk_that_is_full_keeps_nothing_of_what_arrives() {
     receiver_disk.limit(Some(300));
     let receiver = files(&receiver_disk, Bugs::NONE);
     let error = transfer(&sender_disk, &receiver, 64, 0).unwrap_err();
-    assert!(matches!(error, SnapshotError::Io { .. }), "{error}");
+    assert_matches!(error, SnapshotError::Io { .. }, "{error}");
     assert_eq!(receiver_disk.names().unwrap(), [""; 0]);
     receiver_disk.limit(None);
     transfer(&sender_disk, &receiver, 64, 0).unwrap();

@@ -1,5 +1,6 @@
 //! Tests of the log's guarantees through its public interface, on the simulated disk.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -372,6 +373,7 @@ fn a_crash_between_the_new_segment_and_the_end_mark_loses_nothing() {
     }
 }
 
+/// In CockroachDB (issue 37102), a node called sync again after a failed one, and trusted its success.
 #[test]
 fn an_error_of_sync_stays() {
     let disk = MemoryDisk::new();
@@ -387,7 +389,7 @@ fn an_error_of_sync_stays() {
 
     assert!(failed);
     assert_eq!(wal.progress().borrow().durable, 1, "the second batch was never synced");
-    assert!(matches!(wal.append(batch(3, vec![])), Err(AppendError::Latched(_))));
+    assert_matches!(wal.append(batch(3, vec![])), Err(AppendError::Latched(_)));
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use crate::disk::{DiskCommand, DiskCounters, DiskReply, Disks};
 use crate::environment::{ObservedProcess, ProcessState};
 use crate::error::EnvironmentError;
-use crate::fault::{Budget, Context, Evidence, Load};
+use crate::fault::{Budget, FaultContext, FaultEvidence, Load};
 use crate::join::run_all;
 use crate::target::Target;
 use history::NodeId;
@@ -28,14 +28,14 @@ impl NodeReply {
 }
 
 /// Returns the disks of the environment.
-pub(crate) fn disks<'a>(context: &Context<'a>) -> Result<&'a dyn Disks, EnvironmentError> {
+pub(crate) fn disks<'a>(context: &FaultContext<'a>) -> Result<&'a dyn Disks, EnvironmentError> {
     let missing = || EnvironmentError("the nodes have no simulated disk".to_owned());
     context.environment.disks.ok_or_else(missing)
 }
 
 /// Sends the same command to the disk of every chosen node.
 pub(crate) async fn command_all(
-    context: &Context<'_>,
+    context: &FaultContext<'_>,
     command: DiskCommand,
 ) -> Result<Vec<NodeReply>, EnvironmentError> {
     if context.nodes.is_empty() {
@@ -49,18 +49,20 @@ pub(crate) async fn command_all(
 }
 
 /// Heals the disk of every chosen node, continuing past disks that do not reply.
-pub(crate) async fn heal_all(context: &Context<'_>) -> Result<Vec<NodeReply>, EnvironmentError> {
+pub(crate) async fn heal_all(
+    context: &FaultContext<'_>,
+) -> Result<Vec<NodeReply>, EnvironmentError> {
     command_each(context, DiskCommand::Heal).await
 }
 
 /// Evicts the clean pages of every chosen node's disk, continuing past disks that do not reply.
-pub(crate) async fn evict_all(context: &Context<'_>) -> Result<(), EnvironmentError> {
+pub(crate) async fn evict_all(context: &FaultContext<'_>) -> Result<(), EnvironmentError> {
     command_each(context, DiskCommand::Evict).await.map(drop)
 }
 
 /// Like [`command_all`], but continues past disks that do not reply.
 async fn command_each(
-    context: &Context<'_>,
+    context: &FaultContext<'_>,
     command: DiskCommand,
 ) -> Result<Vec<NodeReply>, EnvironmentError> {
     let replies = context.for_each_node(|node| {
@@ -73,7 +75,7 @@ async fn command_each(
 
 /// Kills the chosen nodes at the same moment, so that none of them outlives the others long enough to react.
 pub(crate) async fn kill_together(
-    context: &Context<'_>,
+    context: &FaultContext<'_>,
 ) -> Result<Vec<ObservedProcess>, EnvironmentError> {
     let kills = context.nodes.iter().map(|&node| context.environment.processes.kill(node));
     let killed: Result<Vec<_>, _> = run_all(kills.collect()).await.into_iter().collect();
@@ -84,7 +86,7 @@ pub(crate) async fn kill_together(
 
 /// Kills the chosen nodes that are still running. A node that exited on its own is skipped; the restart reports that
 /// exit.
-pub(crate) async fn kill_all(context: &Context<'_>) -> Vec<ObservedProcess> {
+pub(crate) async fn kill_all(context: &FaultContext<'_>) -> Vec<ObservedProcess> {
     let mut killed = Vec::new();
     for &node in context.nodes {
         killed.extend(context.environment.processes.kill(node).await.ok());
@@ -105,10 +107,10 @@ pub(crate) fn first_not_running(nodes: &[NodeId], restarted: &[ObservedProcess])
 /// Restarts the nodes after their disks were healed, and adds the kills and restarts to the evidence. The fault only
 /// counts as effective if every node runs again.
 pub(crate) async fn restart_after(
-    context: &Context<'_>,
+    context: &FaultContext<'_>,
     killed: &[ObservedProcess],
-    mut found: Evidence,
-) -> Result<Evidence, EnvironmentError> {
+    mut found: FaultEvidence,
+) -> Result<FaultEvidence, EnvironmentError> {
     let restarted = context.restart_all().await?;
     if let Some(node) = first_not_running(context.nodes, &restarted) {
         found.effective = false;
@@ -142,11 +144,11 @@ pub(crate) fn prove_by_counter(
     after: &[NodeReply],
     counter: fn(&DiskCounters) -> u64,
     (did, did_not): (&str, &str),
-) -> Evidence {
+) -> FaultEvidence {
     let count = counter_growth(before, after, counter);
     let reason = if count > 0 { format!("{count} {did}") } else { did_not.to_owned() };
     let evidence = json!({ "before": before, "after": after, "count": count });
-    Evidence { effective: count > 0, reason, evidence }
+    FaultEvidence { effective: count > 0, reason, evidence }
 }
 
 /// Returns the load of taking all target nodes down at once: an outage if they exceed the budget.

@@ -4,7 +4,7 @@
 
 use crate::environment::{Environment, ObservedShutdown};
 use crate::error::{EnvironmentError, TryFuture};
-use crate::fault::{Context, Evidence};
+use crate::fault::{FaultContext, FaultEvidence};
 use crate::join::run_all;
 use history::NodeId;
 use serde::Deserialize;
@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep};
 const RETRY_LIMIT: Duration = Duration::from_secs(1);
 const RETRY_PAUSE: Duration = Duration::from_millis(2);
 
-pub(super) async fn stop_all(context: &Context<'_>) -> Result<Value, EnvironmentError> {
+pub(super) async fn stop_all(context: &FaultContext<'_>) -> Result<Value, EnvironmentError> {
     let stops = context.nodes.iter().map(|&node| context.environment.processes.shut_down(node));
     let stops: Result<Vec<_>, _> = run_all(stops.collect()).await.into_iter().collect();
     Ok(json!(stops?))
@@ -24,7 +24,7 @@ pub(super) async fn stop_all(context: &Context<'_>) -> Result<Value, Environment
 
 /// Starts the nodes, stops them after `uptime`, and adds these stops to `seen`.
 pub(super) async fn stop_again(
-    context: &Context<'_>,
+    context: &FaultContext<'_>,
     uptime: Duration,
     seen: &mut Value,
 ) -> Result<(), EnvironmentError> {
@@ -62,9 +62,9 @@ async fn start_and_stop(
 
 /// Restarts the nodes. A node that had to be killed has still been down, so the fault had an effect.
 pub(super) async fn heal(
-    context: &Context<'_>,
+    context: &FaultContext<'_>,
     seen: &Value,
-) -> Result<Evidence, EnvironmentError> {
+) -> Result<FaultEvidence, EnvironmentError> {
     let restarted = context.restart_all().await?;
     let stops = Vec::<ObservedShutdown>::deserialize(seen).unwrap_or_default();
     let missing = super::disks::first_not_running(context.nodes, &restarted);
@@ -74,7 +74,7 @@ pub(super) async fn heal(
         None => Vec::from_iter(stops.iter().map(describe)).join("; "),
     };
     let evidence = json!({ "stopped": stops, "restarted": restarted });
-    Ok(Evidence { effective: missing.is_none() && !stops.is_empty(), reason, evidence })
+    Ok(FaultEvidence { effective: missing.is_none() && !stops.is_empty(), reason, evidence })
 }
 
 fn describe(stop: &ObservedShutdown) -> String {

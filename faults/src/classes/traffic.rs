@@ -6,7 +6,7 @@
 
 use crate::environment::{AppliedPlan, Cause};
 use crate::error::EnvironmentError;
-use crate::fault::{Context, Evidence};
+use crate::fault::{FaultContext, FaultEvidence};
 use crate::network::link::{Link, LinkCounters, LinkRule, NetworkPlan};
 use history::NodeId;
 use serde::{Deserialize, Serialize};
@@ -41,7 +41,7 @@ pub(crate) fn links_touching(nodes: &[NodeId], chosen: &[NodeId]) -> Vec<Link> {
 
 /// Applies a rule to the links that the fault holds. Returns their counters at the moment when the rule took effect.
 pub(crate) async fn hold_links(
-    context: &Context<'_>,
+    context: &FaultContext<'_>,
     rule: LinkRule,
 ) -> Result<Value, EnvironmentError> {
     let rules = context.cut.iter().map(|&link| (link, rule)).collect();
@@ -52,7 +52,7 @@ pub(crate) async fn hold_links(
 
 /// Removes the fault's plan from the network. Returns the counter deltas since the reading in `seen`.
 pub(crate) async fn end_plan(
-    context: &Context<'_>,
+    context: &FaultContext<'_>,
     seen: &Value,
 ) -> Result<Vec<TrafficDelta>, EnvironmentError> {
     let network = context.environment.network;
@@ -94,7 +94,7 @@ pub(crate) fn total(deltas: &[TrafficDelta], counter: impl Fn(&LinkCounters) -> 
 }
 
 /// Returns the evidence of a fault that was in place, and found no traffic to act on.
-pub(crate) fn idle(reason: &str, mut evidence: Value) -> Evidence {
+pub(crate) fn idle(reason: &str, mut evidence: Value) -> FaultEvidence {
     Cause::NoTraffic.store(&mut evidence);
-    Evidence { effective: false, reason: reason.to_owned(), evidence }
+    FaultEvidence { effective: false, reason: reason.to_owned(), evidence }
 }

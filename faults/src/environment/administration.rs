@@ -15,14 +15,15 @@ pub struct Member {
     /// The node.
     pub node: NodeId,
     /// How many times the node had been replaced before this membership began; 0 for the first.
-    pub life: u32,
+    #[serde(rename = "life")]
+    pub incarnation: u32,
 }
 
 impl fmt::Display for Member {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.life {
+        match self.incarnation {
             0 => self.node.fmt(f),
-            life => write!(f, "{}, incarnation {}", self.node, life + 1),
+            incarnation => write!(f, "{}, life {}", self.node, incarnation + 1),
         }
     }
 }

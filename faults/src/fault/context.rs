@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 /// Everything that a fault needs to be injected and healed.
-pub struct Context<'a> {
+pub struct FaultContext<'a> {
     /// The system under test.
     pub environment: &'a Environment<'a>,
     /// The network rules of all active faults.
@@ -27,7 +27,7 @@ pub struct Context<'a> {
     pub stopped: watch::Receiver<bool>,
 }
 
-impl<'a> Context<'a> {
+impl<'a> FaultContext<'a> {
     /// Sleeps for the given time. Returns `false` early if the fault must be healed.
     pub async fn sleep(&self, time: Duration) -> bool {
         let mut stopped = self.stopped.clone();

@@ -11,7 +11,7 @@ mod plans;
 
 pub use claims::{Budget, Capability, Load};
 pub use class::{Claim, Class};
-pub use context::Context;
+pub use context::FaultContext;
 pub use kinds::NodeKind;
 pub(crate) use plans::ActivePlans;
 
@@ -53,7 +53,7 @@ impl Draft {
 
 /// Evidence of whether a fault had an effect, collected when it was healed.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Evidence {
+pub struct FaultEvidence {
     /// Whether the fault had an effect.
     pub effective: bool,
     /// Why the fault counts as effective, or why it had no effect.
@@ -126,12 +126,16 @@ pub trait Fault: Send + Sync {
     }
 
     /// Injects the fault. Returns the observations that [`Fault::heal`] needs.
-    fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value>;
+    fn inject<'a>(&'a self, context: &'a FaultContext<'a>) -> TryFuture<'a, Value>;
 
     /// Runs while the fault is in effect. Most faults only wait here. Returns after the entry's duration, or as soon as
-    /// [`Context::stopped`] becomes true. Observations must be written to `seen` at once, because the future may be
+    /// [`FaultContext::stopped`] becomes true. Observations must be written to `seen` at once, because the future may be
     /// dropped before it completes.
-    fn sustain<'a>(&'a self, context: &'a Context<'a>, _seen: &'a mut Value) -> TryFuture<'a, ()> {
+    fn sustain<'a>(
+        &'a self,
+        context: &'a FaultContext<'a>,
+        _seen: &'a mut Value,
+    ) -> TryFuture<'a, ()> {
         Box::pin(async move {
             context.sleep(context.entry.duration).await;
             Ok(())
@@ -140,10 +144,18 @@ pub trait Fault: Send + Sync {
 
     /// Heals the fault, even if the injection failed half-way (`seen` is then null). If the heal fails, the nemesis
     /// calls this method again.
-    fn heal<'a>(&'a self, context: &'a Context<'a>, seen: &'a Value) -> TryFuture<'a, Evidence>;
+    fn heal<'a>(
+        &'a self,
+        context: &'a FaultContext<'a>,
+        seen: &'a Value,
+    ) -> TryFuture<'a, FaultEvidence>;
 
     /// Returns what the injection alone proves, for the receipt of a fault that could not be healed.
-    fn evidence_without_heal(&self, _context: &Context<'_>, _seen: &Value) -> Option<Evidence> {
+    fn evidence_without_heal(
+        &self,
+        _context: &FaultContext<'_>,
+        _seen: &Value,
+    ) -> Option<FaultEvidence> {
         None
     }
 }

@@ -85,7 +85,7 @@ impl MomentRecord {
 
 /// The size of a catalog at a time of the run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Growth {
+pub struct CatalogGrowth {
     /// The time since the start of the run.
     pub seconds: u64,
     /// How many different moments were seen.
@@ -96,9 +96,9 @@ pub struct Growth {
 
 /// The moments of a system.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Catalog(BTreeMap<Moment, MomentRecord>);
+pub struct MomentCatalog(BTreeMap<Moment, MomentRecord>);
 
-impl Catalog {
+impl MomentCatalog {
     /// Returns the moments in the order of their names.
     pub fn iter(&self) -> impl Iterator<Item = (&Moment, &MomentRecord)> {
         self.0.iter()
@@ -106,9 +106,9 @@ impl Catalog {
 
     /// Returns the size of the catalog, as that at the given time.
     #[must_use]
-    pub fn size(&self, seconds: u64) -> Growth {
+    pub fn size(&self, seconds: u64) -> CatalogGrowth {
         let struck = self.0.values().filter(|record| record.is_tried()).count();
-        Growth { seconds, seen: self.0.len(), struck }
+        CatalogGrowth { seconds, seen: self.0.len(), struck }
     }
 
     /// Changes the record of a moment. A new moment is ignored if the catalog is full.
@@ -206,7 +206,7 @@ mod tests {
     #[test]
     fn runs_side_by_side_add_only_their_own_counts() {
         let seen = |count| {
-            let mut catalog = Catalog::default();
+            let mut catalog = MomentCatalog::default();
             catalog.update(&Moment::Accept, |record| record.seen = count);
             catalog
         };
@@ -219,7 +219,7 @@ mod tests {
 
     #[test]
     fn the_unstruck_and_rare_operations_are_wanted_first() {
-        let mut catalog = Catalog::default();
+        let mut catalog = MomentCatalog::default();
         let moments = [
             ("after rename snap, before sync ./", 5, 0),
             ("after write log, before sync log", 900, 0),
@@ -241,7 +241,7 @@ mod tests {
 
     #[test]
     fn a_usual_moment_comes_about_as_often_as_the_most_frequent_one() {
-        let mut catalog = Catalog::default();
+        let mut catalog = MomentCatalog::default();
         let moments = [
             ("after sync db, before write log", 900),
             ("after sync log, before write db", 800),
@@ -262,7 +262,7 @@ mod tests {
 
     #[test]
     fn endless_kinds_of_lines_leave_room_for_the_disk() {
-        let mut catalog = Catalog::default();
+        let mut catalog = MomentCatalog::default();
         (0..2 * MOMENT_LIMIT).for_each(|n| catalog.update(&Moment::Log(n.to_string()), |_| ()));
         catalog.update(&Moment::DuringWrite("a".to_owned()), |_| ());
         assert_eq!(

@@ -1,6 +1,6 @@
 //! The record of a run's moments and rounds.
 
-use super::catalog::{Catalog, Growth};
+use super::catalog::{CatalogGrowth, MomentCatalog};
 use crate::schedule::Round;
 use history::NodeId;
 use serde::{Deserialize, Serialize};
@@ -13,9 +13,9 @@ const MOST_ROUNDS: usize = 2000;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MomentLog {
     /// The moments of this run, and of the earlier runs that it knew of.
-    pub catalog: Catalog,
+    pub catalog: MomentCatalog,
     /// The size of the catalog in each second in which it changed.
-    pub growth: Vec<Growth>,
+    pub growth: Vec<CatalogGrowth>,
     /// The rounds that the run has played, for a replay. A strike waits only for the one moment that came.
     pub rounds: Vec<Round>,
     /// How many connections each node had opened and accepted when it was last watched.

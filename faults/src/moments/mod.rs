@@ -16,6 +16,6 @@ pub(crate) mod names;
 
 pub(crate) use catalog::MomentRecord;
 pub(crate) use catalog::WantedMoment;
-pub use catalog::{Catalog, Growth};
+pub use catalog::{CatalogGrowth, MomentCatalog};
 pub use log::MomentLog;
 pub use moment::{Aim, Moment};

@@ -166,10 +166,7 @@ impl TryFrom<String> for Moment {
             ("before", before) => Self::Between(None, operation(before)?),
             ("after", rest) => {
                 let (after, before) = rest.split_once(" before ").unwrap_or((rest, ANY));
-                Self::Between(
-                    Some(operation(after.strip_suffix(',').unwrap_or(after))?),
-                    operation(before)?,
-                )
+                Self::Between(Some(operation(after.trim_suffix(','))?), operation(before)?)
             }
             ("during", rest) if matches!(first_word(rest), ("write", _)) => {
                 let (_, pattern) = first_word(rest);

@@ -8,7 +8,7 @@ use crate::disk::WatchCommand::{self, Release, Report, StopAt};
 use crate::entry::{Entry, Trigger};
 use crate::environment::Strike;
 use crate::error::EnvironmentError;
-use crate::fault::{Context, Evidence, Fault};
+use crate::fault::{Fault, FaultContext, FaultEvidence};
 use crate::moments::{Aim, Moment, MomentRecord};
 use crate::target::Target;
 use history::{Nanos, NodeId};
@@ -150,7 +150,7 @@ impl Player<'_> {
     pub(super) async fn strike(
         &self,
         fault: &dyn Fault,
-        context: &Context<'_>,
+        context: &FaultContext<'_>,
         reached: Reached,
     ) -> Result<Value, EnvironmentError> {
         let mut others = self.environment.processes.nodes();
@@ -185,10 +185,10 @@ impl Player<'_> {
     pub(super) async fn strike_in_restart(
         &self,
         fault: &dyn Fault,
-        context: &Context<'_>,
+        context: &FaultContext<'_>,
         aim: &Aim,
         seen: &mut Value,
-    ) -> Result<Option<Evidence>, EnvironmentError> {
+    ) -> Result<Option<FaultEvidence>, EnvironmentError> {
         let environment = self.environment;
         let &[node] = context.nodes else { return Ok(None) };
         let arm = stop_at(aim, Duration::ZERO, context.entry.seed);
@@ -199,7 +199,8 @@ impl Player<'_> {
         // If no moment comes, the fault was an ordinary one.
         let mut entry_without_aim = context.entry.clone();
         entry_without_aim.set_aim(None);
-        let ordinary = Context { entry: &entry_without_aim, stopped: stopped.clone(), ..*context };
+        let ordinary =
+            FaultContext { entry: &entry_without_aim, stopped: stopped.clone(), ..*context };
 
         let heal_and_wait = async {
             healed = fault.heal(&ordinary, seen).await.ok();

@@ -10,7 +10,7 @@ use crate::class_name;
 use crate::entry::{Entry, whole_milliseconds};
 use crate::environment::Environment;
 use crate::schedule::Round;
-use crate::schedule::settings::Settings;
+use crate::schedule::settings::ScheduleSettings;
 use crate::target::Target;
 use history::NodeId;
 use std::future::pending;
@@ -65,7 +65,7 @@ pub(super) struct Failover {
 
 impl Failover {
     /// `kind` has the settings of the nodes to measure, or is `None` if no node can fail over.
-    pub(super) fn new(kind: Option<&Settings>, playback: &Playback) -> Self {
+    pub(super) fn new(kind: Option<&ScheduleSettings>, playback: &Playback) -> Self {
         Self {
             election: playback.election,
             stated: playback.failover,

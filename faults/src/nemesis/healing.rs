@@ -2,7 +2,7 @@
 
 use super::{HEAL_ATTEMPTS, HEAL_PAUSE, HealResult, with_time_limit};
 use crate::environment::Cause;
-use crate::fault::{Capability, Context, Fault};
+use crate::fault::{Capability, Fault, FaultContext};
 use history::NodeId;
 use serde_json::Value;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 /// timed out during that attempt.
 pub(super) async fn heal(
     fault: &dyn Fault,
-    context: &Context<'_>,
+    context: &FaultContext<'_>,
     seen: &Value,
     limit: Duration,
 ) -> HealResult {

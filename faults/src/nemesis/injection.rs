@@ -13,7 +13,7 @@ use crate::disk::WatchCommand;
 use crate::entry::{Entry, Trigger};
 use crate::environment::{Cause, Receipt};
 use crate::error::TryFuture;
-use crate::fault::{Capability, Context, Evidence, Fault, Load};
+use crate::fault::{Capability, Fault, FaultContext, FaultEvidence, Load};
 use crate::random::Random;
 use crate::schedule::budget::restarts_nodes;
 use crate::target::{Target, resolve, resolve_again};
@@ -60,7 +60,7 @@ impl<'a> Player<'a> {
         let struck = reached.as_ref().map(|reached| reached.node);
         let (receipt, is_skipped) = self.begin(entry, fault, event_seen, struck);
 
-        let context = Context {
+        let context = FaultContext {
             environment: self.environment,
             wiring: &self.plans,
             entry,
@@ -71,7 +71,7 @@ impl<'a> Player<'a> {
 
         if is_skipped {
             let reason = receipt.note.clone().unwrap_or_default();
-            let evidence = Evidence { effective: false, reason, evidence: Value::Null };
+            let evidence = FaultEvidence { effective: false, reason, evidence: Value::Null };
             if reached.is_some() {
                 self.release_disks().await;
             }

@@ -37,7 +37,7 @@ use crate::classes::{SmallForm, registry};
 use crate::entry::LoadChange;
 use crate::environment::{Cause, Environment, Receipt};
 use crate::error::{BoxFuture, EnvironmentError, TryFuture};
-use crate::fault::{ActivePlans, Evidence, Fault, excludes};
+use crate::fault::{ActivePlans, Fault, FaultEvidence, excludes};
 use crate::join::run_all;
 use crate::network::link::NetworkPlan;
 use crate::schedule::Schedule;
@@ -179,7 +179,7 @@ impl ActiveFault {
 /// A fault's receipt, and the error if it could not be healed.
 type EndedFault = (Receipt, Option<String>);
 /// The evidence of a healed fault, or the error of the last attempt with its cause.
-type HealResult = Result<Evidence, (EnvironmentError, Cause)>;
+type HealResult = Result<FaultEvidence, (EnvironmentError, Cause)>;
 
 impl<'a> Player<'a> {
     fn new(environment: &'a Environment<'a>) -> Self {

@@ -18,7 +18,7 @@ use crate::disk::WatchCommand;
 use crate::entry::{Entry, LoadLimits, Trigger};
 use crate::environment::{Environment, Receipt};
 use crate::schedule::budget::restarts_nodes;
-use crate::schedule::settings::Settings;
+use crate::schedule::settings::ScheduleSettings;
 use crate::schedule::{Round, Schedule};
 use history::NodeId;
 use std::collections::VecDeque;
@@ -29,7 +29,7 @@ use tokio::time::Instant;
 /// The length of the fault-free period at the end of the work phase, if that is no more than a quarter of it.
 const QUIET_END: Duration = Duration::from_millis(700);
 
-/// What the nemesis knows about a run, besides its [`Settings`].
+/// What the nemesis knows about a run, besides its [`ScheduleSettings`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[expect(clippy::struct_excessive_bools, reason = "independent facts about a system")]
 pub struct Playback {
@@ -81,7 +81,7 @@ impl Nemesis {
     /// with the time that other nodes needed to take over, or with `None` if they did not miss the node. It may never
     /// complete.
     pub async fn play_rounds<F: Future<Output = Option<Duration>> + Send>(
-        settings: &Settings,
+        settings: &ScheduleSettings,
         playback: &Playback,
         environment: Environment<'_>,
         await_takeover: impl Fn(NodeId) -> F + Send + Sync,
@@ -180,7 +180,11 @@ struct Interlude<'a> {
 }
 
 impl<'a> Interlude<'a> {
-    fn new(settings: &Settings, playback: &'a Playback, environment: &'a Environment<'a>) -> Self {
+    fn new(
+        settings: &ScheduleSettings,
+        playback: &'a Playback,
+        environment: &'a Environment<'a>,
+    ) -> Self {
         let start = Instant::now();
         let generator = Generator::new(settings, playback, environment);
         Self {

@@ -42,7 +42,7 @@ pub struct FakeState {
     pub leader_changes: u64,
     /// Nodes that were removed from the cluster.
     pub out: BTreeSet<NodeId>,
-    lives: BTreeMap<NodeId, u32>,
+    incarnations: BTreeMap<NodeId, u32>,
     changes: u64,
     timeouts: usize,
     counters: BTreeMap<Link, LinkCounters>,
@@ -272,7 +272,7 @@ impl FakeEnvironment {
         let seen = self.seen.lock();
         let member = |node: &NodeId| Member {
             node: *node,
-            life: seen.lives.get(node).copied().unwrap_or(0),
+            incarnation: seen.incarnations.get(node).copied().unwrap_or(0),
         };
         let voters = self.nodes.iter().filter(|node| !seen.out.contains(node)).map(member);
         Members { index: seen.changes, voters: voters.collect(), learners: Vec::new() }
@@ -325,7 +325,7 @@ impl Administration for FakeEnvironment {
             self.administer("replace", node).await?;
             let mut seen = self.seen.lock();
             seen.down.remove(&node);
-            *seen.lives.entry(node).or_default() += 1;
+            *seen.incarnations.entry(node).or_default() += 1;
             let pid = seen.pids.get_mut(&node).unwrap();
             *pid += 1;
             Ok(ObservedProcess { node, pid: *pid, state: ProcessState::Running })

@@ -28,7 +28,7 @@ impl Intensity {
 
 /// The settings for drawing a schedule.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Settings {
+pub struct ScheduleSettings {
     /// The classes of fault to inject, by name.
     pub classes: Vec<String>,
     /// How often the faults of each class occur. Classes that are not listed use the default.
@@ -47,7 +47,7 @@ pub struct Settings {
     pub seed: u64,
 }
 
-impl Settings {
+impl ScheduleSettings {
     /// Creates settings with the budget of a quorum system. The budget allows at least one node to
     /// be down.
     #[must_use]

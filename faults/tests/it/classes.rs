@@ -2,14 +2,14 @@
 
 use crate::entries::draw_entries;
 use crate::processes::FakeProcesses;
-use faults::{Entry, Fault, Nemesis, Schedule, Settings, registry};
+use faults::{Entry, Fault, Nemesis, Schedule, ScheduleSettings, registry};
 use serde_json::json;
 use std::future::pending;
 use std::time::Duration;
 
 /// Draws the entries of a run that has only this class.
-fn drawn(fault: &dyn Fault, nodes: usize, seed: u64) -> (Settings, Vec<Entry>) {
-    let settings = Settings::new(&[fault.name()], nodes, Duration::from_secs(60), seed);
+fn drawn(fault: &dyn Fault, nodes: usize, seed: u64) -> (ScheduleSettings, Vec<Entry>) {
+    let settings = ScheduleSettings::new(&[fault.name()], nodes, Duration::from_secs(60), seed);
     let drawn = draw_entries(&settings);
     assert!(!drawn.is_empty(), "{}", fault.name());
     (settings, drawn)
@@ -44,7 +44,7 @@ fn every_class_has_its_own_name_and_is_described() {
 fn every_class_accepts_what_it_draws_and_refuses_an_unknown_option() {
     for fault in registry::all() {
         for (nodes, seed) in (3..=7).cycle().zip(0..5) {
-            let (Settings { budget, .. }, drawn) = drawn(*fault, nodes, seed);
+            let (ScheduleSettings { budget, .. }, drawn) = drawn(*fault, nodes, seed);
             for mut entry in drawn {
                 assert_eq!(fault.check(&entry, nodes, &budget), Ok(()), "{entry:?}");
                 entry.how["unknown"] = json!(1);

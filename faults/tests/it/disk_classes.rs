@@ -2,7 +2,7 @@
 
 use crate::entries::{draw_entries, draw_rounds, plain_entry};
 use faults::samples::FakeEnvironment;
-use faults::{Budget, Entry, Nemesis, Receipt, Schedule, Settings, Target, registry};
+use faults::{Budget, Entry, Nemesis, Receipt, Schedule, ScheduleSettings, Target, registry};
 use serde_json::{Value, json};
 use std::future::pending;
 use std::time::Duration;
@@ -104,7 +104,7 @@ fn what_is_drawn_can_be_checked() {
             // With one or two nodes, the budget allows no damaged files, so `bit-flip` cannot be drawn.
             let classes: Vec<&str> =
                 CLASSES.into_iter().filter(|class| nodes > 2 || *class != "bit-flip").collect();
-            let settings = Settings::new(&classes, nodes, Duration::from_secs(60), seed);
+            let settings = ScheduleSettings::new(&classes, nodes, Duration::from_secs(60), seed);
             for entry in draw_entries(&settings) {
                 let fault = registry::by_name(&entry.fault).unwrap();
                 let checked = fault.check(&entry, nodes, &settings.budget);
@@ -119,7 +119,7 @@ fn what_is_drawn_can_be_checked() {
 #[test]
 fn full_disks_are_full_together_and_for_long_enough() {
     let full = |seed: u64| {
-        let settings = Settings::new(&["disk-full"], 5, Duration::from_secs(120), seed);
+        let settings = ScheduleSettings::new(&["disk-full"], 5, Duration::from_secs(120), seed);
         // A burst prefers single nodes.
         let rounds = draw_rounds(&settings).into_iter().filter(|round| round.name != "burst");
         rounds
@@ -141,7 +141,8 @@ fn full_disks_are_full_together_and_for_long_enough() {
     let every: Vec<&str> = registry::all().iter().map(|fault| fault.name()).collect();
     let least = Duration::from_millis(2500);
     for seed in 0..3 {
-        let mut entries = draw_entries(&Settings::new(&every, 5, Duration::from_secs(300), seed));
+        let mut entries =
+            draw_entries(&ScheduleSettings::new(&every, 5, Duration::from_secs(300), seed));
         entries.retain(|entry| entry.fault == "disk-full");
         assert!(entries.iter().any(|entry| entry.duration >= least), "seed {seed}: {entries:?}");
     }

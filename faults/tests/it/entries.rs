@@ -1,7 +1,9 @@
 //! Builds entries by hand, and draws rounds of them.
 
 use faults::samples::FakeEnvironment;
-use faults::{Entry, MomentLog, Nemesis, Playback, Receipt, Round, Settings, Target, Trigger};
+use faults::{
+    Entry, MomentLog, Nemesis, Playback, Receipt, Round, ScheduleSettings, Target, Trigger,
+};
 use std::future::pending;
 use std::time::Duration;
 
@@ -22,7 +24,7 @@ pub(crate) fn plain_entry(fault: &str, target: Target, at_ms: u64, duration_ms: 
 }
 
 /// Returns a cluster for these settings, led by n1, that records its rounds.
-pub(crate) fn cluster(settings: &Settings) -> FakeEnvironment {
+pub(crate) fn cluster(settings: &ScheduleSettings) -> FakeEnvironment {
     let mut environment = FakeEnvironment::new(settings.nodes as u16);
     environment.moments = Some(MomentLog::default().into());
     environment.machines = Some(Default::default());
@@ -41,7 +43,7 @@ pub(crate) fn known_timers() -> Playback {
 
 /// Plays a whole run in which no failover is seen, and returns its receipts and its rounds.
 pub(crate) async fn play_run(
-    settings: &Settings,
+    settings: &ScheduleSettings,
     playback: &Playback,
     environment: &FakeEnvironment,
 ) -> (Vec<Receipt>, Vec<Round>) {
@@ -58,15 +60,15 @@ pub(crate) async fn play_run(
 }
 
 /// Returns the rounds of a simulated run with [`known_timers`]. The run has its own thread, and so its own clock.
-pub(crate) fn draw_rounds(settings: &Settings) -> Vec<Round> {
+pub(crate) fn draw_rounds(settings: &ScheduleSettings) -> Vec<Round> {
     #[tokio::main(flavor = "current_thread", start_paused = true)]
-    async fn simulate(settings: &Settings) -> Vec<Round> {
+    async fn simulate(settings: &ScheduleSettings) -> Vec<Round> {
         play_run(settings, &known_timers(), &cluster(settings)).await.1
     }
     std::thread::scope(|scope| scope.spawn(|| simulate(settings)).join().unwrap())
 }
 
 /// Returns the entries of all rounds of [`draw_rounds`].
-pub(crate) fn draw_entries(settings: &Settings) -> Vec<Entry> {
+pub(crate) fn draw_entries(settings: &ScheduleSettings) -> Vec<Entry> {
     draw_rounds(settings).into_iter().flat_map(|round| round.schedule.entries).collect()
 }

@@ -3,7 +3,7 @@
 use crate::entries::draw_entries;
 use faults::message::{MessageCounts, MessageRule};
 use faults::samples::FakeEnvironment;
-use faults::{Budget, Entry, Nemesis, Random, Receipt, Schedule, Settings, registry};
+use faults::{Budget, Entry, Nemesis, Random, Receipt, Schedule, ScheduleSettings, registry};
 use std::time::Duration;
 
 const NOTHING: MessageRule = MessageRule {
@@ -69,7 +69,8 @@ fn every_drawn_rule_passes_the_check_of_written_ones() {
     let mut entries = 0;
 
     for seed in 0..50 {
-        let drawn = draw_entries(&Settings::new(&["message"], 5, Duration::from_secs(60), seed));
+        let drawn =
+            draw_entries(&ScheduleSettings::new(&["message"], 5, Duration::from_secs(60), seed));
         for entry in &drawn {
             assert_eq!(fault.check(entry, 5, &budget), Ok(()), "{entry:?}");
             entries += 1;

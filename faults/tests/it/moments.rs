@@ -2,7 +2,9 @@
 
 use crate::entries::{known_timers, play_run};
 use faults::samples::FakeEnvironment;
-use faults::{Budget, MomentLog, Nemesis, Playback, Receipt, Round, Run, Schedule, Settings};
+use faults::{
+    Budget, MomentLog, Nemesis, Playback, Receipt, Round, Run, Schedule, ScheduleSettings,
+};
 use history::NodeId;
 use serde_json::json;
 use std::future::pending;
@@ -83,7 +85,7 @@ async fn run(seed: u64, rounds: Vec<Round>) -> MomentLog {
         cluster(every(100, "often").chain(every(700, "sometimes")).chain(every(1900, "rare")));
     // A strike in a restart may try to kill a node that is not up yet.
     environment.seen.lock().refuses_second_kill = true;
-    let mut settings = Settings::new(&["kill"], 3, Duration::from_secs(240), seed);
+    let mut settings = ScheduleSettings::new(&["kill"], 3, Duration::from_secs(240), seed);
     settings.budget = Budget { down: 1, crash: 1, ..Budget::default() };
 
     let playback = Playback { rounds, strikes_moments: true, ..known_timers() };
@@ -142,7 +144,7 @@ async fn a_long_run_strikes_in_maintenance_and_in_the_return_from_a_long_absence
     let environment = cluster([]);
     environment.seen.lock().refuses_second_kill = true;
     let settings =
-        Settings::new(&["kill", "partition", "snapshot"], 3, Duration::from_secs(1800), 1);
+        ScheduleSettings::new(&["kill", "partition", "snapshot"], 3, Duration::from_secs(1800), 1);
     let playback = Playback { strikes_moments: true, ..known_timers() };
     let (receipts, _) = tokio::select! {
         played = play_run(&settings, &playback, &environment) => played,

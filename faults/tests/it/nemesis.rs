@@ -3,8 +3,8 @@
 use crate::entries::draw_rounds;
 use faults::samples::FakeEnvironment;
 use faults::{
-    Entry, Heal, Link, Nemesis, PartitionShape, PlayedSchedule, Receipt, Round, Schedule, Settings,
-    Target, Trigger,
+    Entry, Heal, Link, Nemesis, PartitionShape, PlayedSchedule, Receipt, Round, Schedule,
+    ScheduleSettings, Target, Trigger,
 };
 use serde_json::json;
 use std::future::pending;
@@ -337,8 +337,12 @@ async fn what_failed_half_way_is_healed_and_counts_for_nothing() {
 #[tokio::test(start_paused = true)]
 async fn every_drawn_round_can_be_played_within_its_budget() {
     for seed in 0..10 {
-        let mut settings =
-            Settings::new(&["partition", "kill", "pause"], 5, Duration::from_secs(30), seed);
+        let mut settings = ScheduleSettings::new(
+            &["partition", "kill", "pause"],
+            5,
+            Duration::from_secs(30),
+            seed,
+        );
         // A system that survives an outage also gets rounds without a majority.
         settings.budget.crash = settings.budget.down;
 

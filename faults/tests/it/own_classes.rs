@@ -2,7 +2,9 @@
 
 use crate::entries::{self, known_timers, play_run};
 use faults::samples::FakeEnvironment;
-use faults::{Budget, Nemesis, OwnClass, OwnClasses, Receipt, Schedule, Settings, registry};
+use faults::{
+    Budget, Nemesis, OwnClass, OwnClasses, Receipt, Schedule, ScheduleSettings, registry,
+};
 use serde_json::json;
 use std::future::pending;
 use std::time::Duration;
@@ -57,7 +59,7 @@ fn a_name_means_what_the_system_in_scope_says() {
 async fn own_classes_are_drawn_and_bring_the_recipes_of_their_names() {
     let names = ["compact", "wipe", "membership", "transfer", "partition"];
     for seed in 0..2 {
-        let settings = Settings::new(&names, 5, Duration::from_secs(1800), seed);
+        let settings = ScheduleSettings::new(&names, 5, Duration::from_secs(1800), seed);
         let environment = entries::cluster(&settings);
         let (_, rounds) =
             classes(true).scope(play_run(&settings, &known_timers(), &environment)).await;

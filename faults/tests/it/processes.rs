@@ -7,7 +7,7 @@ use faults::samples::FakeEnvironment;
 use faults::{
     BackupMode, Backups, BoxFuture, Budget, Clocks, CpuShare, Entry, Environment, EnvironmentError,
     Nemesis, ObservedProcess, ObservedShutdown, PlayedSchedule, ProcessUsage, Processes,
-    Processors, Receipt, RestoreOutcome, Schedule, Settings, Target, registry,
+    Processors, Receipt, RestoreOutcome, Schedule, ScheduleSettings, Target, registry,
 };
 use history::NodeId;
 use parking_lot::Mutex;
@@ -404,7 +404,7 @@ fn what_is_drawn_is_within_the_claims() {
     let mut kinds = BTreeMap::<String, u32>::new();
     for seed in 0..20 {
         for nodes in [3, 5] {
-            let mut settings = Settings::new(&all, nodes, Duration::from_secs(60), seed);
+            let mut settings = ScheduleSettings::new(&all, nodes, Duration::from_secs(60), seed);
             settings.budget.drift_ppm = if seed % 2 == 0 { 50_000 } else { 100 };
             settings.budget.wall_steps = seed % 3 > 0;
 
@@ -427,7 +427,7 @@ fn what_is_drawn_is_within_the_claims() {
 
 #[test]
 fn a_system_that_relies_on_every_clock_gets_no_clock_fault() {
-    let mut settings = Settings::new(&["clock"], 5, Duration::from_secs(30), 1);
+    let mut settings = ScheduleSettings::new(&["clock"], 5, Duration::from_secs(30), 1);
     settings.budget = Budget { drift_ppm: 0, wall_steps: false, ..settings.budget };
     let error = settings.check().unwrap_err().to_string();
     assert_eq!(
@@ -441,7 +441,8 @@ fn a_system_that_relies_on_every_clock_gets_no_clock_fault() {
 fn clocks_are_off_when_leaders_are_cut_off() {
     let mut together = 0;
     for seed in 0..20 {
-        let settings = Settings::new(&["clock", "partition"], 5, Duration::from_secs(120), seed);
+        let settings =
+            ScheduleSettings::new(&["clock", "partition"], 5, Duration::from_secs(120), seed);
         for round in draw_rounds(&settings) {
             let drawn = round.schedule.entries;
             let joins = |clock: &&Entry| {

@@ -3,8 +3,8 @@
 use crate::entries::{cluster, draw_rounds, known_timers, play_run};
 use faults::samples::FakeEnvironment;
 use faults::{
-    BoxFuture, Budget, Entry, Nemesis, NodeKind, Playback, Receipt, Round, Settings, Target,
-    Trigger, registry,
+    BoxFuture, Budget, Entry, Nemesis, NodeKind, Playback, Receipt, Round, ScheduleSettings,
+    Target, Trigger, registry,
 };
 use history::NodeId;
 use serde_json::json;
@@ -27,7 +27,7 @@ fn written(class: &str) -> Round {
 
 async fn play(rounds: Vec<Round>, environment: &FakeEnvironment) -> Vec<Receipt> {
     let playback = Playback { rounds, ..known_timers() };
-    let settings = Settings::new(&[], 3, WORK, 0);
+    let settings = ScheduleSettings::new(&[], 3, WORK, 0);
     Nemesis::play_rounds(
         &settings,
         &playback,
@@ -39,7 +39,7 @@ async fn play(rounds: Vec<Round>, environment: &FakeEnvironment) -> Vec<Receipt>
     .receipts
 }
 
-async fn rounds_of(settings: &Settings, playback: &Playback) -> Vec<Round> {
+async fn rounds_of(settings: &ScheduleSettings, playback: &Playback) -> Vec<Round> {
     play_run(settings, playback, &cluster(settings)).await.1
 }
 
@@ -69,9 +69,9 @@ async fn no_round_follows_a_fault_that_was_not_healed() {
 
 #[tokio::test(start_paused = true)]
 async fn a_replay_plays_the_recorded_rounds_whatever_its_seed_is() {
-    let recorded = rounds_of(&Settings::new(&CORE, 3, WORK, 1), &known_timers()).await;
+    let recorded = rounds_of(&ScheduleSettings::new(&CORE, 3, WORK, 1), &known_timers()).await;
     let playback = Playback { rounds: recorded.clone(), ..known_timers() };
-    let again = rounds_of(&Settings::new(&CORE, 3, WORK * 2, 2), &playback).await;
+    let again = rounds_of(&ScheduleSettings::new(&CORE, 3, WORK * 2, 2), &playback).await;
     assert!(recorded.len() > 10 && again.starts_with(&recorded));
     assert!(again.len() > recorded.len(), "the rest of the time gets new rounds");
 }
@@ -81,7 +81,7 @@ async fn a_replay_plays_the_recorded_rounds_whatever_its_seed_is() {
 async fn every_class_and_the_outage_have_their_turn_in_a_short_run() {
     for seed in 0..30 {
         for (seconds, election) in [(6, None), (20, None), (5, known_timers().election)] {
-            let settings = Settings::new(&CORE, 3, Duration::from_secs(seconds), seed);
+            let settings = ScheduleSettings::new(&CORE, 3, Duration::from_secs(seconds), seed);
             let playback = Playback { election, tests_outage: true, ..Playback::default() };
             let (receipts, rounds) = play_run(&settings, &playback, &cluster(&settings)).await;
 
@@ -102,7 +102,7 @@ async fn every_recipe_can_be_played() {
     classes.retain(|class| *class != "upgrade");
     let mut played = BTreeSet::new();
     for (seed, has_shards) in (0..8).zip([false, false, false, true].into_iter().cycle()) {
-        let settings = Settings::new(&classes, 5, WORK * 20, seed);
+        let settings = ScheduleSettings::new(&classes, 5, WORK * 20, seed);
         let environment = cluster(&settings);
         environment.seen.lock().reads_raft = seed == 0;
         let election = Some(Duration::from_millis(100));
@@ -131,7 +131,7 @@ async fn every_recipe_can_be_played() {
 
 #[tokio::test(start_paused = true)]
 async fn rounds_keep_pace_with_the_election_timeout() {
-    let settings = Settings::new(&["partition", "slow"], 5, WORK * 10, 1);
+    let settings = ScheduleSettings::new(&["partition", "slow"], 5, WORK * 10, 1);
     let playback = Playback { election: Some(Duration::from_millis(60)), ..Playback::default() };
     let rounds = rounds_of(&settings, &playback).await;
 
@@ -143,7 +143,7 @@ async fn rounds_keep_pace_with_the_election_timeout() {
 
 /// Returns the rounds of a long run on a system that states this failover time.
 async fn rounds_with_failover(failover: Duration) -> Vec<Round> {
-    let settings = Settings::new(&CORE, 3, WORK * 200, 1);
+    let settings = ScheduleSettings::new(&CORE, 3, WORK * 200, 1);
     rounds_of(&settings, &Playback { failover: Some(failover), ..Playback::default() }).await
 }
 
@@ -180,7 +180,8 @@ fn a_restart_leaves_room_for_no_other_node_unless_the_system_is_durable() {
     for (crash, expected) in [(1, false), (3, true)] {
         let mut has_both = false;
         for seed in 0..10 {
-            let mut settings = Settings::new(&["kill", "partition", "pause"], 3, WORK * 4, seed);
+            let mut settings =
+                ScheduleSettings::new(&["kill", "partition", "pause"], 3, WORK * 4, seed);
             settings.budget.crash = crash;
             has_both |= draw_rounds(&settings).iter().any(|round| {
                 let free = round.schedule.entries.iter().filter(|entry| entry.same_as.is_none());
@@ -195,7 +196,8 @@ fn a_restart_leaves_room_for_no_other_node_unless_the_system_is_durable() {
 #[test]
 fn no_fault_shares_its_budget_with_a_partition_that_may_spare_its_target() {
     for seed in 0..10 {
-        let mut settings = Settings::new(&["kill", "partition", "pause"], 3, WORK * 10, seed);
+        let mut settings =
+            ScheduleSettings::new(&["kill", "partition", "pause"], 3, WORK * 10, seed);
         settings.budget.crash = 1;
         for Round { schedule, .. } in draw_rounds(&settings) {
             let mut tied_to = schedule.entries.iter().filter_map(|entry| entry.same_as);
@@ -246,7 +248,7 @@ async fn a_row_is_played_only_if_the_system_has_what_it_needs() {
 
     for (need, supply, is_sign) in cases {
         for has_need in [false, true] {
-            let settings = Settings::new(&["partition", "kill", "message"], 5, WORK * 2, 1);
+            let settings = ScheduleSettings::new(&["partition", "kill", "message"], 5, WORK * 2, 1);
             let environment = cluster(&settings);
             let mut playback = Playback { is_leaderless: true, ..known_timers() };
             if has_need {
@@ -264,7 +266,7 @@ async fn each_kind_of_node_gets_only_its_own_classes() {
         NodeKind::new(name, (first..first + 3).map(NodeId).collect(), Budget::majority(3))
     };
     let kinds = [(kind("db", 1), "kill"), (kind("store", 4), "partition")];
-    let mut settings = Settings::new(&["kill", "partition"], 6, WORK, 1);
+    let mut settings = ScheduleSettings::new(&["kill", "partition"], 6, WORK, 1);
     settings.kinds =
         kinds.iter().map(|(kind, class)| (kind.clone(), vec![(*class).to_owned()])).collect();
     let mut environment = cluster(&settings);
@@ -278,7 +280,9 @@ async fn each_kind_of_node_gets_only_its_own_classes() {
 
 #[test]
 fn a_single_node_works_for_most_of_each_round() {
-    for round in draw_rounds(&Settings::new(&["kill", "pause", "power-loss"], 1, WORK * 4, 1)) {
+    for round in
+        draw_rounds(&ScheduleSettings::new(&["kill", "pause", "power-loss"], 1, WORK * 4, 1))
+    {
         let starts = round.schedule.entries.iter().map(|entry| entry.trigger.earliest());
         assert!(starts.min().unwrap() * 3 >= round.length() * 2, "{round:?}");
     }
@@ -301,9 +305,9 @@ async fn play_paced(
     stated: Option<Duration>,
     leadership: Leadership,
 ) -> (Vec<Receipt>, u16) {
-    let settings = Settings::new(classes, 3, Duration::from_secs(60), 1);
+    let settings = ScheduleSettings::new(classes, 3, Duration::from_secs(60), 1);
     let budget = Budget { crash: 1, ..settings.budget };
-    let settings = Settings { budget, ..settings };
+    let settings = ScheduleSettings { budget, ..settings };
     let environment = FakeEnvironment::new(3);
     let failovers = AtomicU16::new(0);
     environment.seen.lock().recovery = Duration::from_millis(500);

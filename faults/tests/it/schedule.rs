@@ -3,10 +3,11 @@
 use crate::entries::{draw_entries, draw_rounds, plain_entry};
 use faults::{
     Budget, Entry, Intensity, Link, Load, PartitionShape, Random, Schedule, ScheduleError,
-    Settings, Target, Trigger, UNCOUNTED_END, registry,
+    ScheduleSettings, Target, Trigger, UNCOUNTED_END, registry,
 };
 use history::NodeId;
 use serde_json::json;
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -28,14 +29,14 @@ fn seconds(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
 }
 
-fn drawn(classes: &[&str], nodes: usize, work: u64, seed: u64) -> (Settings, Vec<Entry>) {
-    let settings = Settings::new(classes, nodes, seconds(work), seed);
+fn drawn(classes: &[&str], nodes: usize, work: u64, seed: u64) -> (ScheduleSettings, Vec<Entry>) {
+    let settings = ScheduleSettings::new(classes, nodes, seconds(work), seed);
     let entries = draw_entries(&settings);
     (settings, entries)
 }
 
 /// Checks the rounds of many seeds for each relevant combination of settings.
-fn each(mut check: impl FnMut(&Settings, &Schedule)) {
+fn each(mut check: impl FnMut(&ScheduleSettings, &Schedule)) {
     let sets: [&[&str]; 7] = [
         &EVERY,
         &ALL,
@@ -51,7 +52,7 @@ fn each(mut check: impl FnMut(&Settings, &Schedule)) {
         for (seed, work) in (0..5).zip([5, 10, 20, 30, 60].into_iter().cycle()) {
             // Two nodes are too few for some classes.
             let nodes = if classes == EVERY { nodes.max(3) } else { nodes };
-            let mut settings = Settings::new(classes, nodes, seconds(work), seed);
+            let mut settings = ScheduleSettings::new(classes, nodes, seconds(work), seed);
             // A system that survives an outage also gets rounds without a majority.
             settings.budget.crash = settings.budget.down;
             for round in draw_rounds(&settings) {
@@ -62,7 +63,7 @@ fn each(mut check: impl FnMut(&Settings, &Schedule)) {
 }
 
 /// Returns how much of the system an entry disables.
-fn load(entry: &Entry, settings: &Settings) -> Load {
+fn load(entry: &Entry, settings: &ScheduleSettings) -> Load {
     let fault = registry::by_name(&entry.fault).expect("drawn from the registry");
     fault.load(entry, settings.nodes, &settings.budget)
 }
@@ -209,7 +210,7 @@ fn drawn_rings_leave_a_node_that_can_lead() {
 #[test]
 fn intensities_say_how_dense_a_class_is() {
     let share = |intensity: Intensity| {
-        let mut settings = Settings::new(&ALL, 5, seconds(1800), 7);
+        let mut settings = ScheduleSettings::new(&ALL, 5, seconds(1800), 7);
         settings.intensities.insert("kill".to_owned(), intensity);
         let rounds = draw_rounds(&settings);
         1000 * rounds.iter().filter(|round| round.name == "kill").count() / rounds.len()
@@ -236,7 +237,7 @@ fn one_seed_gives_the_same_rounds_if_the_system_does_the_same() {
 #[test]
 fn what_cannot_bite_is_refused() {
     let error = |classes: &[&str], nodes, work| {
-        Settings::new(classes, nodes, Duration::from_millis(work), 1).check().unwrap_err()
+        ScheduleSettings::new(classes, nodes, Duration::from_millis(work), 1).check().unwrap_err()
     };
 
     assert_eq!(
@@ -245,10 +246,12 @@ fn what_cannot_bite_is_refused() {
     );
     assert_eq!(error(&["partitoin"], 5, 30_000).to_string(), "unknown fault `partitoin`");
 
-    let none =
-        Settings { budget: Budget::default(), ..Settings::new(&["kill"], 5, seconds(30), 1) };
-    assert!(matches!(none.check().unwrap_err(), ScheduleError::CannotBite { .. }));
-    assert_eq!(draw_rounds(&Settings::new(&[], 5, seconds(30), 1)), []);
+    let none = ScheduleSettings {
+        budget: Budget::default(),
+        ..ScheduleSettings::new(&["kill"], 5, seconds(30), 1)
+    };
+    assert_matches!(none.check().unwrap_err(), ScheduleError::CannotBite { .. });
+    assert_eq!(draw_rounds(&ScheduleSettings::new(&[], 5, seconds(30), 1)), []);
     assert_eq!(drawn(&["kill"], 1, 5, 1).1[0].fault, "kill", "one node can be killed");
 }
 

@@ -3,7 +3,7 @@
 use crate::processes::FakeProcesses;
 use faults::{
     BoxFuture, Entry, EnvironmentError, Nemesis, ObservedProcess, ObservedVersion, Playback,
-    Processes, Receipt, Schedule, Settings, Upgrades,
+    Processes, Receipt, Schedule, ScheduleSettings, Upgrades,
 };
 use history::NodeId;
 use parking_lot::Mutex;
@@ -84,7 +84,7 @@ async fn a_node_that_reports_its_old_version_was_not_upgraded() {
 #[tokio::test(start_paused = true)]
 async fn timed_faults_are_played_once_each_at_their_times_between_rounds() {
     for classes in [&["slow"][..], &[]] {
-        let settings = Settings::new(classes, 3, Duration::from_secs(30), 1);
+        let settings = ScheduleSettings::new(classes, 3, Duration::from_secs(30), 1);
         let environment = FakeProcesses::new(3, true);
         let timed = [5, 10, 15].map(|id| step(id, "one", false)).into();
         let playback = Playback { timed, ..crate::entries::known_timers() };

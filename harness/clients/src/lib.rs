@@ -4,8 +4,11 @@
 //! |---|---|
 //! | `registry` | the lists of systems and protocols |
 //! | `etcd`, `postgres`, `maelstrom` | one built-in system each |
-//! | `standard` | the clients of Redis, HTTP and gRPC |
-//! | `grpc` | the connections of the gRPC clients of `reference` and `etcd` |
+//! | `redis`, `http`, `grpc` | one protocol each, which a file chooses with `client = { protocol = "…" }` |
+//! | `routing` | the client of these three: connections, deadlines and redirects |
+//! | `response` | an answer over HTTP or gRPC |
+//! | `results`, `open_writes` | which values they take for a result, and which operations write the same value at once |
+//! | `grpc_connection` | the connections of the clients of etcd and of the reference store |
 //! | `offer`, `ballast` | how several clients vary their requests |
 //! | `targets` | which node a client asks next |
 //!
@@ -18,13 +21,21 @@
 
 pub mod ballast;
 pub mod etcd;
-pub mod grpc;
+mod grpc;
+pub mod grpc_connection;
+mod http;
 pub mod maelstrom;
 mod offer;
+mod open_writes;
 #[cfg(feature = "postgres")]
 pub mod postgres;
+mod redis;
 mod registry;
-mod standard;
+mod response;
+mod results;
+mod routing;
 pub mod targets;
+#[cfg(test)]
+mod tests;
 
 pub use registry::{Create, SYSTEMS, catalog};

@@ -2,7 +2,7 @@
 
 use crate::etcd::Etcd;
 use crate::maelstrom::Maelstrom;
-use crate::standard;
+use crate::{grpc, http, redis};
 use records::values::exit::Failure;
 use systems::described::protocol::CreateProtocol;
 use systems::{Catalog, Selection, System};
@@ -22,15 +22,15 @@ pub const SYSTEMS: &[Create] = &[
 
 /// The protocols that a system file can name under `client`.
 const PROTOCOLS: &[(&str, CreateProtocol)] = &[
-    ("redis", standard::redis::create),
+    ("redis", redis::create),
     #[cfg(feature = "postgres")]
     ("postgres", crate::postgres::protocol::create),
     ("etcd", crate::etcd::protocol::create),
-    ("http", standard::http::create),
-    ("grpc", standard::http::create_grpc),
+    ("http", http::create),
+    ("grpc", http::create_grpc),
 ];
 
 /// Returns what the files of systems can use: these protocols, and the clients of the built-in `systems`.
 pub fn catalog(systems: &'static [&'static dyn System]) -> Catalog {
-    Catalog { systems, protocols: PROTOCOLS, raft_layout: standard::http::raft_layout }
+    Catalog { systems, protocols: PROTOCOLS, raft_layout: grpc::raft_layout }
 }

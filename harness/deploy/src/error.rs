@@ -71,12 +71,14 @@ pub enum DeployError {
     },
     /// The node cannot be replaced again, because its peers have no address for another
     /// replacement.
-    #[error("{node} was replaced {lives} times, and its peers know of no further replacement")]
+    #[error(
+        "{node} was replaced {incarnations} times, and its peers know of no further replacement"
+    )]
     NoMoreLives {
         /// The node.
         node: NodeId,
         /// How many times the node has been replaced.
-        lives: u32,
+        incarnations: u32,
     },
     /// Some connections between nodes bypass the proxies. The list is never empty.
     #[error("nodes reach each other past the proxies, so no cut of this run holds: {}", first_leak(.0))]

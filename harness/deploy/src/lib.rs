@@ -66,7 +66,7 @@ pub use process_log::{NodeEvent, NodeExit};
 pub use records::deployment::DeploymentRecord;
 pub use reports::crashes::PanicSearch;
 pub use reports::kills::KillWatch;
-pub use settings::{Clock, NodePaths, Settings};
+pub use settings::{Clock, DeploySettings, NodePaths};
 pub use starting::sandbox::{Sandbox, SandboxServer};
 pub use starting::{READY_LIMIT, mounts};
 pub use stopping::Stopped;
@@ -104,7 +104,7 @@ pub struct Deployment {
 }
 
 struct Inner {
-    settings: Settings,
+    settings: DeploySettings,
     /// How many times each node has been replaced. Nodes that were never replaced have no entry.
     incarnations: Mutex<BTreeMap<NodeId, u32>>,
     /// Whether a node runs the variant of `--upgrade-to`. Nodes that never did have no entry.
@@ -117,7 +117,7 @@ struct Inner {
     active_faults: Mutex<starting::ActiveFaults>,
     /// A lock for each node, so that a fault and the service manager do not both start it.
     starts: BTreeMap<NodeId, Mutex<()>>,
-    services: Mutex<starting::Services>,
+    services: Mutex<starting::ExitedServices>,
     outside: Mutex<reports::limits::OutsideFiles>,
     process_log: Arc<Mutex<ProcessLog>>,
     /// This field is declared before the traffic, so that the nodes end before their network does.

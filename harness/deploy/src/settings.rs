@@ -16,7 +16,7 @@ pub type Clock = Arc<dyn Fn() -> Nanos + Send + Sync>;
 
 /// The settings of a deployment.
 #[derive(Clone)]
-pub struct Settings {
+pub struct DeploySettings {
     pub clock: RunClock,
     pub system: SharedSystem,
     /// The nodes and the paths of their files. The folders must exist.
@@ -46,7 +46,7 @@ pub struct Settings {
     pub first_start_node: Option<NodeId>,
 }
 
-impl Settings {
+impl DeploySettings {
     /// Returns the settings of plain nodes on this machine, outside of a run.
     pub fn new(system: SharedSystem, nodes: BTreeMap<NodeId, NodePaths>) -> Self {
         Self {

@@ -1,8 +1,11 @@
 //! Tests the deployment with a launcher that starts no processes and has no optional ability.
 
-use super::launcher::{ExitHook, ExitStatus, LaunchError, Launcher, NodeSignal, ProcessExit, Step};
+use super::launcher::{
+    ExitHook, ExitStatus, LaunchError, LaunchStep, Launcher, NodeSignal, ProcessExit,
+};
 use super::{
-    DeployError, Deployment, NodeControl, NodePaths, NodeProcess, PanicSearch, Settings, traffic,
+    DeployError, DeploySettings, Deployment, NodeControl, NodePaths, NodeProcess, PanicSearch,
+    traffic,
 };
 use faults::disk::DiskCommand;
 use faults::samples::FakeEnvironment;
@@ -11,6 +14,7 @@ use history::{Header, Nanos, NodeId};
 use parking_lot::Mutex;
 use recording::recorder::{Journal, Recorder};
 use records::ExitCause;
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
@@ -66,7 +70,7 @@ impl Launcher for FakeLauncher {
         assert!(self.machine.hook.set(hook).is_ok());
     }
 
-    fn start(&self, _: &dyn System, spec: &NodeSpec, _: Step) -> Result<i32, LaunchError> {
+    fn start(&self, _: &dyn System, spec: &NodeSpec, _: LaunchStep) -> Result<i32, LaunchError> {
         let node = spec.node;
         self.machine.exits.lock().remove(&node);
         let log = &self.logs[&node];
@@ -145,7 +149,7 @@ fn deploy(folder: &Path, machine: &Arc<Machine>) -> Result<Deployment, DeployErr
 
     let system = SharedSystem::Owned(Arc::new(FakeSystem(Profile::new("fake", ""))));
     let nodes = logs.iter().map(|(node, log)| (*node, paths(log))).collect();
-    let settings = Settings::new(system, nodes);
+    let settings = DeploySettings::new(system, nodes);
 
     let launcher = FakeLauncher { machine: Arc::clone(machine), logs };
     Deployment::launch(settings, Arc::new(|| Nanos(0)), &drop, |settings, running| {
@@ -179,7 +183,7 @@ fn a_node_that_hangs_in_a_restart_is_killed_and_can_be_restarted_again() {
 
     deployment.kill(N2).unwrap();
     *machine.start.lock() = Start::Hang;
-    assert!(matches!(deployment.restart(N2), Err(DeployError::NotReady { node: N2, .. })));
+    assert_matches!(deployment.restart(N2), Err(DeployError::NotReady { node: N2, .. }));
     assert_eq!(causes(&deployment), [(N2, ExitCause::Fault), (N2, ExitCause::NotReady)]);
 
     *machine.start.lock() = Start::Ready;
@@ -207,8 +211,8 @@ fn an_exit_that_nobody_requested_is_unexplained() {
 fn abilities_that_the_launcher_lacks_are_not_offered_to_faults() {
     let folder = tempfile::tempdir().unwrap();
     let deployment = deploy(folder.path(), &Arc::default()).unwrap();
-    assert!(matches!(deployment.audit(), Err(DeployError::Unaudited(_))));
-    assert!(matches!(deployment.request_disk(N1, DiskCommand::Look), Err(DeployError::Disk(_))));
+    assert_matches!(deployment.audit(), Err(DeployError::Unaudited(_)));
+    assert_matches!(deployment.request_disk(N1, DiskCommand::Look), Err(DeployError::Disk(_)));
 
     let file = || tempfile::tempfile().unwrap();
     let recorder = Arc::new(Recorder::start(file(), &Header::new("kv")).unwrap());

@@ -3,7 +3,7 @@
 //! A run never changes its plan. The attempt ends and is judged, because the load may have caused a failure. If it has
 //! found nothing, the next attempt takes its place, and keeps its folder.
 
-use super::{Options, RunResult};
+use super::{RunOptions, RunResult};
 use faults::disk::Confined;
 use plans::{Plan, Request};
 use records::plan::PlanRecord;
@@ -15,7 +15,7 @@ use verdict::{judging, migrate};
 const LOWER_RATES: [u32; 3] = [100, 20, 5];
 
 /// One execution of a plan.
-pub struct Attempt {
+pub struct RunAttempt {
     pub plan: Plan,
     pub folder: RunFolder,
     pub ended: Result<RunResult, Failure>,
@@ -25,8 +25,8 @@ pub struct Attempt {
 pub fn execute(
     first: Plan,
     request: &Request,
-    mut execute_one: impl FnMut(Plan) -> Result<Attempt, Failure>,
-) -> Result<Attempt, Failure> {
+    mut execute_one: impl FnMut(Plan) -> Result<RunAttempt, Failure>,
+) -> Result<RunAttempt, Failure> {
     let mut earlier = Vec::new();
     let mut attempt = execute_one(first)?;
     while let Ok(result) = &attempt.ended
@@ -84,14 +84,14 @@ fn was_overloaded(run: &RunFolder) -> bool {
 }
 
 /// Prepares the first plan of a run that has the default rate, which may be lowered.
-pub fn allow_lower_rate(plan: &mut Plan, options: &mut Options) {
+pub fn allow_lower_rate(plan: &mut Plan, options: &mut RunOptions) {
     // The default rate was chosen for the systems whose timing the harness sets.
     options.may_lower_rate = !plan.system().profile().nodes.takes_settings;
     plan.load.watches_rate = options.may_lower_rate;
 }
 
 /// Prepares the plan of a replay, so that it does what its `original` did.
-pub fn repeat(original: &RunFolder, plan: &mut PlanRecord, options: &mut Options) {
+pub fn repeat(original: &RunFolder, plan: &mut PlanRecord, options: &mut RunOptions) {
     // Only the replay of an overloaded attempt may go on to lower rates.
     let overloaded_at = was_overloaded(original).then_some(plan.rate_per_second);
     if let Some(rate) = migrate::first_rate(original).or(overloaded_at) {

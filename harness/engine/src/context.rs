@@ -9,7 +9,7 @@ use super::monitors::sampler::Sampler;
 use super::nemesis::NemesisHooks;
 use super::programs::AssertionCollector;
 use super::signals::Signals;
-use super::{Host, Options};
+use super::{Host, RunOptions};
 use crate::observer::{ClusterView, Observer};
 use crate::worker::WorkerContext;
 use deploy::{Deployment, DeploymentRecord, NodeEvent, NodeExit};
@@ -35,7 +35,7 @@ pub(super) struct RunContext<'a> {
     pub(super) host: &'a Host,
     pub(super) plan: &'a Plan,
     pub(super) folder: &'a RunFolder,
-    pub(super) options: &'a Options,
+    pub(super) options: &'a RunOptions,
     pub(super) sink: Arc<dyn Sink>,
     pub(super) workload: &'static dyn Workload,
     pub(super) load: Box<dyn Load>,

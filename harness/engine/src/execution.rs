@@ -3,7 +3,7 @@
 use crate::monitors::memory;
 use crate::phases::start::{Launch, RunSetup};
 use crate::run::{run, write_error};
-use crate::{Host, NewClient, Options, RunResult, Signals};
+use crate::{Host, NewClient, RunOptions, RunResult, Signals};
 use deploy::supervisor::{Supervisor, open_files};
 use deploy::{Deployment, mounts};
 use plans::Plan;
@@ -27,7 +27,7 @@ const EMBEDDED_SHUTDOWN_LIMIT: Duration = Duration::from_secs(10);
 pub fn execute(
     plan: &Plan,
     folder: &RunFolder,
-    options: &Options,
+    options: &RunOptions,
     sink: Arc<dyn Sink>,
     signals: &Signals,
 ) -> Result<RunResult, Failure> {
@@ -38,7 +38,7 @@ pub fn execute(
 pub fn execute_embedded(
     plan: &Plan,
     folder: &RunFolder,
-    options: &Options,
+    options: &RunOptions,
     client: Option<NewClient>,
 ) -> Result<RunResult, Failure> {
     execute_in(&Host::Test(client), plan, folder, options, Arc::new(NullSink), &Signals::none())
@@ -49,7 +49,7 @@ fn execute_in(
     host: &Host,
     plan: &Plan,
     folder: &RunFolder,
-    options: &Options,
+    options: &RunOptions,
     sink: Arc<dyn Sink>,
     signals: &Signals,
 ) -> Result<RunResult, Failure> {

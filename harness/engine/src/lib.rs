@@ -10,7 +10,7 @@
 //! 1. The nodes start behind their proxies (`start`), and the run waits until they can take work (`opening`)
 //!    and have all joined (`formation`).
 //! 2. The clients work while the nemesis plays the schedule (`work`), if need be for longer (`extension`). After each
-//!    recovery, the cluster is asked for the keys that rest (`inquiry`). If the load alone is too much for the system
+//!    recovery, the cluster is asked for the keys that rest (`read_back`). If the load alone is too much for the system
 //!    (`overload`), the work ends before the first fault, and `attempts` starts the seed again with a gentler plan.
 //! 3. All faults are healed, and the system has to recover within its limit (`load::settle`). If the
 //!    workload only promises that the nodes agree after a delay, the run then waits for that long.
@@ -25,7 +25,7 @@
 //! connects the faults with the run, and `crash_states` starts second servers on what a power loss would have left.
 //!
 //! A signal ends a run early, and with `--fail-fast` so does the first violation (`monitors`). The run then heals,
-//! stops and judges what it has; after a wrong answer, it first makes a last inquiry. Otherwise a node that has
+//! stops and judges what it has; after a wrong answer, it first makes a last read-back. Otherwise a node that has
 //! crashed is started again, and so is a stuck cluster (`monitors::cure`). A system that stays stuck ends steps 3 and 4.
 //!
 //! Every wait has a limit. If something outside the system under test fails, the run
@@ -41,7 +41,6 @@ pub mod attempts;
 mod context;
 pub mod crash_states;
 mod execution;
-mod inquiry;
 pub mod live_view;
 mod load;
 mod monitors;
@@ -49,6 +48,7 @@ mod nemesis;
 pub mod observer;
 mod phases;
 mod programs;
+mod read_back;
 mod replicas;
 mod run;
 mod signals;
@@ -70,7 +70,7 @@ use workloads::KvClient;
 
 /// Options that affect how a run is judged or shown, but not what it does. They are not part of the plan.
 #[derive(Clone, Debug)]
-pub struct Options {
+pub struct RunOptions {
     /// Whether the run ends at the first violation.
     pub fail_fast: bool,
     /// Whether violations are planted into copies of a valid history.
@@ -91,7 +91,7 @@ pub struct Options {
     pub kept_states: Option<Arc<crash_states::KeptStateTrials>>,
 }
 
-impl Default for Options {
+impl Default for RunOptions {
     fn default() -> Self {
         let CheckOptions { prove, budget, memory_bytes, .. } = CheckOptions::default();
         Self {

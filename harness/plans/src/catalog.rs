@@ -51,7 +51,7 @@ pub fn load(selection: &Selection, client: ClientKind) -> Result<SharedSystem, F
 
     let name = selection.name.as_str();
     let system = if compose::starts_containers(name) {
-        compose::create_with(&compose::Programs::default(), selection, client, catalog())?
+        compose::create_with(&compose::ComposePrograms::default(), selection, client, catalog())?
     } else if is_file(name) {
         described::create_for(selection, client, catalog())?
     } else {

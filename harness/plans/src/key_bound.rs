@@ -9,7 +9,7 @@ const RETIRE_UNKNOWN: u64 = 10;
 
 /// Parses the number in `--keys`.
 pub(super) fn key_count(text: &str) -> Result<usize, ParseIntError> {
-    text.strip_suffix('+').unwrap_or(text).parse()
+    text.trim_suffix('+').parse()
 }
 
 /// Whether `--keys` lacks the `+`. It has no flag of its own, and must be read before the number is taken out.

@@ -38,7 +38,7 @@ mod workload;
 pub use ranges::check_range;
 pub use request::Request;
 pub use schedule_file::writing::{schedule_text, scripts_text};
-pub use subject::Subject;
+pub use subject::TestSubject;
 pub use workload::model::load_model;
 
 pub use records::plan::ClientCounts;
@@ -53,12 +53,12 @@ use systems::{Selection, compose};
 pub struct Plan {
     pub record: PlanRecord,
     #[serde(skip)]
-    pub subject: Subject,
+    pub subject: TestSubject,
 }
 
 impl From<PlanRecord> for Plan {
     fn from(record: PlanRecord) -> Self {
-        Self { record, subject: Subject::default() }
+        Self { record, subject: TestSubject::default() }
     }
 }
 

@@ -15,7 +15,7 @@ use workloads::Workload;
 
 /// The values behind the names of a plan.
 #[derive(Clone, Default)]
-pub struct Subject {
+pub struct TestSubject {
     /// The system that a test brings along.
     pub system: Option<SharedSystem>,
     /// The workload, if it is not a built-in one.
@@ -31,7 +31,7 @@ pub struct Subject {
     pub needs_slower_timers: Option<Arc<OnceLock<Duration>>>,
 }
 
-impl Subject {
+impl TestSubject {
     fn names(&self) -> (Option<&str>, Option<&str>) {
         (self.system.as_ref().map(|system| system.name()), self.own.of_test.map(Workload::name))
     }
@@ -111,13 +111,13 @@ impl Plan {
     }
 }
 
-impl PartialEq for Subject {
+impl PartialEq for TestSubject {
     fn eq(&self, other: &Self) -> bool {
         self.names() == other.names()
     }
 }
 
-impl fmt::Debug for Subject {
+impl fmt::Debug for TestSubject {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.names().fmt(f)
     }

@@ -1,6 +1,6 @@
 //! Reads compose files through a script that stands in for Docker and Compose.
 
-use crate::{Plan, Request, Subject};
+use crate::{Plan, Request, TestSubject};
 use faults::Capability;
 use history::NodeId;
 use records::values::exit::{Exit, Failure};
@@ -8,7 +8,7 @@ use records::values::seed::Seed;
 use std::fs;
 use std::io::Write;
 use std::path::PathBuf;
-use systems::compose::{InlineFile, Programs, Project, Provisions, create_with, typed_in};
+use systems::compose::{ComposePrograms, InlineFile, Project, Provisions, create_with, typed_in};
 use systems::described::ClientKind;
 use systems::{Addressing, KindProfile, Selection, SharedSystem, System};
 
@@ -67,7 +67,7 @@ impl Machine {
         words: &str,
     ) -> Result<&'static dyn System, Failure> {
         let script = vec!["sh".to_owned(), self.path("docker").display().to_string()];
-        let programs = Programs { docker: script.clone(), standalone: script };
+        let programs = ComposePrograms { docker: script.clone(), standalone: script };
         let arguments = words.split_whitespace().map(str::to_owned).collect();
         let selection =
             Selection { arguments, ..Selection::named(self.path(file).to_str().unwrap()) };
@@ -525,8 +525,10 @@ fn inline_files_and_hooks_are_read_or_refused_by_name() {
 #[test]
 fn a_plan_records_the_images_and_notices_a_new_one() {
     let machine = Machine::new(FILE).with("config", RECORDED[1]);
-    let subject =
-        Subject { system: Some(SharedSystem::Static(machine.system(""))), ..Subject::default() };
+    let subject = TestSubject {
+        system: Some(SharedSystem::Static(machine.system(""))),
+        ..TestSubject::default()
+    };
     let request = Request { faults: Some("none".to_owned()), ..Request::default() };
     let mut plan = match Plan::resolve_for(&request, Seed(1), subject) {
         Err(failure) if failure.message.contains("namespaces") => {

@@ -2,7 +2,9 @@
 
 use history::{Nanos, NodeId};
 use parking_lot::Mutex;
-use records::recovery::{Claim, Function, Input, LostTime, Progress, Recovery, RecoveryState};
+use records::recovery::{
+    Function, Input, LostTime, NodeProgress, RecoveryClaim, RecoveryMonitor, RecoveryState,
+};
 use records::{Absence, Observed};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -10,14 +12,14 @@ use tokio::sync::watch;
 /// The state machine of a run in progress.
 #[derive(Default)]
 pub struct LiveRecovery {
-    machine: Mutex<Recovery>,
+    machine: Mutex<RecoveryMonitor>,
     is_healthy: watch::Sender<bool>,
 }
 
 impl LiveRecovery {
     /// Must be called before the first input.
-    pub fn set_claim(&self, claim: Claim) {
-        *self.machine.lock() = Recovery::new(claim, LostTime::default());
+    pub fn set_claim(&self, claim: RecoveryClaim) {
+        *self.machine.lock() = RecoveryMonitor::new(claim, LostTime::default());
     }
 
     pub fn step(&self, time: Nanos, input: Input<'_>) {
@@ -34,7 +36,7 @@ impl LiveRecovery {
         &self,
         time: Nanos,
         node: NodeId,
-        progress: Option<Progress>,
+        progress: Option<NodeProgress>,
     ) -> Option<Observed> {
         self.step(time, Input::Status(node, progress));
         self.machine.lock().newly_behind(node)

@@ -68,16 +68,16 @@ pub fn sent_text(from: u16, to: u16, text: &[u8]) -> MessageId {
 
 fn sent_as(id: MessageId, from: u16, content: &[u8]) -> MessageId {
     let content = &content[..content.len().min(CONTENT_BYTES)];
-    append(Record { step: Step::Sent, from, id, time: machine_time(), content });
+    append(RingRecord { step: RingStep::Sent, from, id, time: machine_time(), content });
     id
 }
 
 /// Records that a message was delivered or dropped.
-pub fn ended(step: Step, id: MessageId) {
-    append(Record { step, from: 0, id, time: machine_time(), content: &[] });
+pub fn ended(step: RingStep, id: MessageId) {
+    append(RingRecord { step, from: 0, id, time: machine_time(), content: &[] });
 }
 
-fn append(record: Record<'_>) {
+fn append(record: RingRecord<'_>) {
     if let Some(ring) = &*OWN {
         ring.lock().append(record);
     }
@@ -133,8 +133,8 @@ impl Ring {
     }
 
     /// Writes a record. Once a new segment could not be created, sent messages are only counted.
-    fn append(&mut self, Record { step, from, id, time, content }: Record<'_>) {
-        let sent = sent_count(&self.segment) + u64::from(step == Step::Sent);
+    fn append(&mut self, RingRecord { step, from, id, time, content }: RingRecord<'_>) {
+        let sent = sent_count(&self.segment) + u64::from(step == RingStep::Sent);
         self.segment[SENT_COUNT_FIELD].copy_from_slice(&sent.to_le_bytes());
         let length = RECORD_HEADER + content.len();
         let is_full = self.used + length + LENGTH_BYTES > self.size.segment_bytes;
@@ -194,8 +194,14 @@ mod tests {
     /// Has room for three records.
     const SMALL: Size = Size { segment_bytes: 100, kept: 2 };
 
-    fn record(time: u64) -> Record<'static> {
-        Record { step: Step::Sent, from: 1, id: MessageId::new(2, b"hi"), time, content: b"hi" }
+    fn record(time: u64) -> RingRecord<'static> {
+        RingRecord {
+            step: RingStep::Sent,
+            from: 1,
+            id: MessageId::new(2, b"hi"),
+            time,
+            content: b"hi",
+        }
     }
 
     fn contents(folder: &Path) -> (Vec<u64>, Vec<(u64, u64)>) {

@@ -176,6 +176,7 @@ mod tests {
     use OmissionCause::{ExcludedByFlag, LeftToOtherSeeds, Unavailable, Unfit};
     use RecordedStatus::{Code, Other, Signal};
     use history::NodeId;
+    use std::assert_matches;
 
     const NODE: NodeId = NodeId(2);
 
@@ -212,7 +213,7 @@ mod tests {
         assert_eq!(converted(note(NO_PEER_TRAFFIC)), [Observed::NoPeerTraffic]);
 
         let lowered = converted(note("the rate was lowered from 500 to 60 operations a second"));
-        assert!(matches!(lowered[..], [Observed::Note { .. }, Observed::RateLowered]));
+        assert_matches!(lowered[..], [Observed::Note { .. }, Observed::RateLowered]);
 
         let request = Some("`x`".to_owned());
         assert_eq!(

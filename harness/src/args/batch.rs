@@ -44,24 +44,24 @@ const MAX_SHARDS: usize = 1_000;
 
 /// One shard of a night.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Shard {
+pub(crate) struct NightShard {
     /// The shard number, from 1 to `count`.
     pub number: usize,
     /// The total number of shards.
     pub count: usize,
 }
 
-impl Shard {
+impl NightShard {
     /// An unsharded night.
     pub(crate) const SINGLE: Self = Self { number: 1, count: 1 };
 }
 
 /// Parses `I/N`. Part 0 stands for part N, so that the parts may be counted from 0 or from 1.
-fn shard(text: &str) -> Result<Shard, String> {
+fn shard(text: &str) -> Result<NightShard, String> {
     let numbers = text.split_once('/').and_then(|(a, b)| Some((a.parse().ok()?, b.parse().ok()?)));
     match numbers {
         Some((number, count @ 1..=MAX_SHARDS)) if number <= count => {
-            Ok(Shard { number: if number == 0 { count } else { number }, count })
+            Ok(NightShard { number: if number == 0 { count } else { number }, count })
         }
         _ => {
             Err(format!("write a part and the number of parts (at most {MAX_SHARDS}), such as 3/8"))
@@ -88,7 +88,7 @@ pub(crate) struct NightlyArgs {
     pub plan: PathBuf,
     /// Run only this part; count from 1 to N or from 0 to N-1, all with the same `--seed`
     #[arg(long, value_name = "I/N", value_parser = shard)]
-    pub shard: Option<Shard>,
+    pub shard: Option<NightShard>,
     /// The seed of the first run of each combination [default: random; with `--shard`, 1]
     #[arg(long, value_name = "SEED", default_value_if("shard", ArgPredicate::IsPresent, "1"))]
     pub seed: Option<Seed>,
@@ -217,11 +217,11 @@ pub(crate) struct RetestArgs {
 
 #[cfg(test)]
 mod tests {
-    use super::{Shard, shard};
+    use super::{NightShard, shard};
 
     #[test]
     fn shards_are_counted_from_zero_or_from_one() {
-        assert_eq!(shard("3/8"), Ok(Shard { number: 3, count: 8 }));
+        assert_eq!(shard("3/8"), Ok(NightShard { number: 3, count: 8 }));
         assert_eq!(shard("0/8"), shard("8/8"));
 
         // A shard beyond the count, no shards, no count, a negative shard, and too many shards.

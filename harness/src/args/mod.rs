@@ -19,7 +19,7 @@ mod reference;
 mod text;
 
 pub(crate) use batch::{
-    HuntArgs, MergeArgs, NightArgs, NightlyArgs, RetestArgs, Shard, ShrinkArgs,
+    HuntArgs, MergeArgs, NightArgs, NightShard, NightlyArgs, RetestArgs, ShrinkArgs,
 };
 pub(crate) use groups::command;
 pub(crate) use report::commands::cli::{CheckArgs, HelpArgs, OutputArgs, ReportArgs};
@@ -228,8 +228,11 @@ impl RunArgs {
     /// Returns the arguments with everything that follows from other flags, and from the run that `--replay` names.
     pub(crate) fn completed(&self) -> Result<Self, Failure> {
         let mut args = self.clone();
-        args.exact.options =
-            exact::Options { fail_fast: self.fail_fast, prove: self.prove, capture: self.capture };
+        args.exact.options = exact::ExactOptions {
+            fail_fast: self.fail_fast,
+            prove: self.prove,
+            capture: self.capture,
+        };
         args.exact.complete(&mut args.replay, &self.request, self.is_series())?;
         if args.exact.is_on && self.work_limit().is_some() {
             return Err(Failure::usage("an exact replay cannot have `--time`"));

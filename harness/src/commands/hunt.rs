@@ -1,6 +1,6 @@
 //! `harness hunt`: measures how reliably and how fast runs find the seeded bugs.
 
-use crate::args::{HuntArgs, Shard};
+use crate::args::{HuntArgs, NightShard};
 use crate::campaigns::nights::{execution, hunt};
 use engine::Signals;
 use records::values::exit::{Exit, Failure};
@@ -12,6 +12,6 @@ use records::values::exit::{Exit, Failure};
 pub(super) fn execute(args: &HuntArgs) -> Result<Exit, Failure> {
     let signals = Signals::listen()?;
     let journal =
-        execution::run(hunt::plan(args)?, Shard::SINGLE, args.seed, &args.night, &signals)?;
+        execution::run(hunt::plan(args)?, NightShard::SINGLE, args.seed, &args.night, &signals)?;
     Ok(hunt::publish(&journal, args.night.output, &signals))
 }

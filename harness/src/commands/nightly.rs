@@ -1,6 +1,6 @@
 //! `harness nightly`: executes a batch of runs (a night), and summarizes it on one page.
 
-use crate::args::{NightlyArgs, Shard};
+use crate::args::{NightShard, NightlyArgs};
 use crate::campaigns::nights::{execution, plan_file, publish};
 use crate::campaigns::runs::given_or_drawn_seed;
 use engine::Signals;
@@ -12,7 +12,7 @@ use records::values::exit::{Exit, Failure};
 /// When the plan is unusable, or the night's folder cannot be written.
 pub(super) fn execute(args: &NightlyArgs) -> Result<Exit, Failure> {
     let plan = plan_file::read(&args.plan)?;
-    let shard = args.shard.unwrap_or(Shard::SINGLE);
+    let shard = args.shard.unwrap_or(NightShard::SINGLE);
     let seed = given_or_drawn_seed(args.seed)?;
     let signals = Signals::listen()?;
     let journal = execution::run(plan, shard, seed, &args.night, &signals)?;

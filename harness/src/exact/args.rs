@@ -1,11 +1,11 @@
 //! The flags of an exact run, and what a replay takes from the run that it repeats.
 
-use super::record::{Options, Original, Record};
+use super::record::{ExactOptions, Original, Record};
 use plans::Request;
 use records::RunFolder;
 use records::values::duration;
 use records::values::exit::Failure;
-use report::page::Inputs;
+use report::page::PageInputs;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,7 +43,7 @@ pub(crate) struct Args {
     #[arg(skip)]
     pub(super) stop: Option<Duration>,
     #[arg(skip)]
-    pub(crate) options: Options,
+    pub(crate) options: ExactOptions,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -164,7 +164,7 @@ fn stop_time(point: StopPoint, folder: &RunFolder) -> Result<Duration, Failure> 
     if let StopPoint::Time(time) = point {
         return Ok(time);
     }
-    let inputs = Inputs::load(folder);
+    let inputs = PageInputs::load(folder);
     let scene = inputs.scene().ok_or_else(|| {
         Failure::usage(format!("the verdict of {} names no time of a violation", folder.name()))
             .hint("give a time, as in `--stop-at 5.3s`")

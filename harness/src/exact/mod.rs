@@ -28,7 +28,7 @@ pub(crate) use emulator::time_limit;
 pub(crate) use image::cache::clear as clear_cache;
 pub(crate) use image::copy::CodeCopy;
 pub(crate) use image::tested::TestedFiles;
-pub(crate) use record::{Options, digest};
+pub(crate) use record::{ExactOptions, digest};
 pub(crate) use screen::Screen;
 
 use channel::{Channel, GuestOutcome, Job};

@@ -50,7 +50,7 @@ pub(super) struct Record {
 pub(super) struct Setup {
     /// The source of the machine's randomness, and of the order of its threads.
     pub(super) timing: Seed,
-    pub(super) options: Options,
+    pub(super) options: ExactOptions,
     pub(super) directory: PathBuf,
     /// The variables that say where programs and libraries are.
     pub(super) environment: BTreeMap<String, String>,
@@ -68,7 +68,7 @@ impl Setup {
 
 /// The flags of `harness run` that are not in the plan, but change what the machine executes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Options {
+pub(crate) struct ExactOptions {
     pub(crate) fail_fast: bool,
     pub(crate) prove: bool,
     pub(crate) capture: bool,

@@ -21,7 +21,7 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'.').remove(b'
 /// `results` is canonical, like the paths of `runs` and `nights`. `name` is what the user called it.
 pub(super) fn page(name: &Path, results: &Path, runs: &[RunFolder], nights: &[PathBuf]) -> String {
     let link = |path: &Path| {
-        let path = path.strip_prefix(results).unwrap_or(path).to_string_lossy();
+        let path = path.trim_prefix(results).to_string_lossy();
         utf8_percent_encode(&path, ESCAPED).to_string()
     };
 

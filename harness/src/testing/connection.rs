@@ -15,8 +15,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
-use systems::described::Request;
-use systems::{ClientNotes, ClientSettings, Finding, Route, patience};
+use systems::described::ClientRequest;
+use systems::{ClientNotes, ClientSettings, ProtocolBreach, Route, patience};
 use tokio::sync::{mpsc, oneshot};
 use workloads::{
     BoxFuture, CONFLICT, ClientError, ErrorClass, Invocation, KvAnswer, KvClient, KvOperation,
@@ -174,15 +174,20 @@ impl RustClient {
     /// Reports a mistake of the client itself. The run can then not be valid.
     fn finding(&self, code: &'static str, what: String, op: &Invocation) -> ClientError {
         let request = Some(format!("`{}`", op.fields()));
-        let finding =
-            Finding { node: self.asked, what, request, stderr_lines: Vec::new(), is_late: false };
+        let finding = ProtocolBreach {
+            node: self.asked,
+            what,
+            request,
+            stderr_lines: Vec::new(),
+            is_late: false,
+        };
         let text = finding.to_string();
         self.notes.finding(finding);
         unknown(code, text)
     }
 
     /// Performs `op`, and accepts only answers that fit `request`.
-    async fn perform<R: Request>(
+    async fn perform<R: ClientRequest>(
         &mut self,
         op: &Invocation,
         request: &R,
@@ -210,7 +215,7 @@ fn unknown(code: &'static str, message: String) -> ClientError {
 /// An operation of a user's workload. Only that workload knows which answers fit.
 struct OwnRequest<'a>(&'a Invocation);
 
-impl Request for OwnRequest<'_> {
+impl ClientRequest for OwnRequest<'_> {
     type Output = Value;
 
     fn fields(&self) -> Value {

@@ -39,8 +39,8 @@ pub use workloads::{Invocation, Workload};
 
 use client::Serve;
 use connection::Connections;
-use engine::attempts::{self, Attempt};
-use plans::{Plan, Subject};
+use engine::attempts::{self, RunAttempt};
+use plans::{Plan, TestSubject};
 use records::RunFolder;
 use records::values::exit::Failure;
 use std::net::SocketAddr;
@@ -55,10 +55,10 @@ use systems::{SharedSystem, System};
 #[must_use = "a test does nothing until it is run"]
 pub struct Test {
     request: Request,
-    subject: Subject,
+    subject: TestSubject,
     client: Option<Serve>,
     seed: Option<String>,
-    options: engine::Options,
+    options: engine::RunOptions,
     results: Option<PathBuf>,
 }
 
@@ -77,10 +77,10 @@ impl Test {
         request.min_time = Some(request.time);
         Self {
             request,
-            subject: Subject::default(),
+            subject: TestSubject::default(),
             client: None,
             seed: None,
-            options: engine::Options { fail_fast: true, ..engine::Options::default() },
+            options: engine::RunOptions { fail_fast: true, ..engine::RunOptions::default() },
             results: None,
         }
     }
@@ -219,13 +219,13 @@ impl Test {
             let folder = RunFolder::create(&results, name, &plan.workload, plan.seed)?;
             let client = connections.as_ref().map(Connections::factory);
             let ended = engine::execute_embedded(&plan, &folder, &self.options, client);
-            Ok(Attempt { plan, folder, ended })
+            Ok(RunAttempt { plan, folder, ended })
         });
         if let Some(connections) = connections {
             connections.join();
         }
 
-        let Attempt { plan, folder, ended } = last?;
+        let RunAttempt { plan, folder, ended } = last?;
         Ok(Outcome::new(&plan, folder, ended))
     }
 

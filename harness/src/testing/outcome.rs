@@ -45,8 +45,10 @@ impl Outcome {
     pub(super) fn new(plan: &Plan, folder: RunFolder, ended: Result<RunResult, Failure>) -> Self {
         let mut outcome = match ended {
             Ok(RunResult { verdict: document, .. }) => {
-                let context =
-                    summary::Context { workload: plan.workload.clone(), ..Default::default() };
+                let context = summary::SummaryContext {
+                    workload: plan.workload.clone(),
+                    ..Default::default()
+                };
                 let style = Style { columns: Some(COLUMNS), ..Style::default() };
                 let text = with_flags_explained(summary::render(&document, &context, &style));
                 Self { document, text, seed: None, folder: None }

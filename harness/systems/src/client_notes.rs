@@ -26,7 +26,7 @@ impl ClientObservers {
 
 /// A protocol violation by an external client program.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Finding {
+pub struct ProtocolBreach {
     /// The node that the client is pinned to, or the last node that answered it, if known.
     pub node: Option<NodeId>,
     /// What the client did, with the line that it wrote.
@@ -39,7 +39,7 @@ pub struct Finding {
     pub is_late: bool,
 }
 
-impl Finding {
+impl ProtocolBreach {
     /// Returns what the client did, with its last line on standard error.
     pub fn text(&self) -> String {
         let Some(last) = self.stderr_lines.last() else { return self.what.clone() };
@@ -47,7 +47,7 @@ impl Finding {
     }
 }
 
-impl fmt::Display for Finding {
+impl fmt::Display for ProtocolBreach {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.request {
             Some(request) => write!(f, "{}; it was asked {request}", self.text()),
@@ -60,7 +60,7 @@ impl fmt::Display for Finding {
 /// so the methods must not block for long.
 pub trait ClientNotes: Send + Sync {
     /// Records that the client broke the protocol.
-    fn finding(&self, finding: Finding);
+    fn finding(&self, finding: ProtocolBreach);
 
     /// Records that the client gave a well-formed answer to an operation, whatever the outcome.
     fn answered(&self);
@@ -90,7 +90,7 @@ pub trait ClientNotes: Send + Sync {
 pub struct NoNotes;
 
 impl ClientNotes for NoNotes {
-    fn finding(&self, _: Finding) {}
+    fn finding(&self, _: ProtocolBreach) {}
 
     fn answered(&self) {}
 

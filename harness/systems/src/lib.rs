@@ -57,7 +57,7 @@ pub use backups::{BackupTrial, RestoredState};
 pub use bugs::{BugCount, SeededBug};
 pub use catalog::Catalog;
 pub use claims::{FaultProfile, Recovery};
-pub use client_notes::{ClientNotes, ClientObservers, Finding, NoNotes};
+pub use client_notes::{ClientNotes, ClientObservers, NoNotes, ProtocolBreach};
 pub use clients::{ClientProfile, ClientSettings, Isolation, PROGRAMS, Route, SetUp, SetUpError};
 pub use companion::Companion;
 pub use connector::Connector;

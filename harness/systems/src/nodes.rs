@@ -5,7 +5,7 @@ use super::compose::Project;
 use history::NodeId;
 use mechanisms::netns::NamespaceHandle;
 pub use records::deployment::NodeAddresses;
-use records::messages::Format;
+use records::messages::MessageFormat;
 pub use records::plan::{KindProfile, NodeVariant, Ports};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -87,7 +87,7 @@ pub struct NodeProfile {
     /// Returns the log markers for protocol violations, or `None` if the nodes' messages are not checked.
     pub protocol_marks: MarksOfToken,
     /// How to read the messages that the nodes record, if they do.
-    pub messages: Option<Format>,
+    pub messages: Option<MessageFormat>,
 }
 
 impl Default for NodeProfile {

@@ -1,7 +1,8 @@
 //! Values for the tests of this crate, and of those that build on it.
 
 use crate::{
-    Catalog, ClientNotes, ClientSettings, Finding, NodeSettings, NodeSpec, RepeatSchedule, Route,
+    Catalog, ClientNotes, ClientSettings, NodeSettings, NodeSpec, ProtocolBreach, RepeatSchedule,
+    Route,
 };
 use history::NodeId;
 use mechanisms::netns;
@@ -66,7 +67,7 @@ impl Claimed {
 }
 
 impl ClientNotes for Claimed {
-    fn finding(&self, _: Finding) {}
+    fn finding(&self, _: ProtocolBreach) {}
 
     fn answered(&self) {}
 

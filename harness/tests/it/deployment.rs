@@ -3,8 +3,8 @@
 use crate::folder::Folder;
 use crate::wait::{PATIENCE, comes_true};
 use deploy::supervisor::{ExitStatus, Supervisor, evidence};
-use deploy::traffic::Proxies;
-use deploy::{DeployError, Deployment, NodeEvent, NodePaths, Settings};
+use deploy::traffic::ProxyTraffic;
+use deploy::{DeployError, DeploySettings, Deployment, NodeEvent, NodePaths};
 use faults::message::MessageRule;
 use faults::{Link, ProcessState};
 use history::{Nanos, NodeId};
@@ -12,6 +12,7 @@ use records::ExitCause;
 use records::values::exit::{Exit, Failure};
 use reference::Reference;
 use std::any::Any;
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -41,8 +42,8 @@ pub(crate) fn paths(folder: &Path, nodes: u16) -> BTreeMap<NodeId, NodePaths> {
 }
 
 /// Returns the settings of reference nodes with small segments.
-pub(crate) fn settings(nodes: BTreeMap<NodeId, NodePaths>) -> Settings {
-    let mut settings = Settings::new(SharedSystem::Static(&Reference), nodes);
+pub(crate) fn settings(nodes: BTreeMap<NodeId, NodePaths>) -> DeploySettings {
+    let mut settings = DeploySettings::new(SharedSystem::Static(&Reference), nodes);
     settings.node.segment_bytes = 1 << 20;
     settings
 }
@@ -54,7 +55,7 @@ fn executable() -> PathBuf {
     std::env::var_os("HARNESS_TEST_EXECUTABLE").map_or_else(usual, Into::into)
 }
 
-pub(crate) fn start(settings: Settings) -> Result<Deployment, Failure> {
+pub(crate) fn start(settings: DeploySettings) -> Result<Deployment, Failure> {
     let supervisor = Supervisor::start(&executable()).unwrap();
     let begin = Instant::now();
     let clock = move || Nanos(u64::try_from(begin.elapsed().as_nanos()).unwrap());
@@ -180,7 +181,7 @@ async fn a_killed_node_comes_back_with_its_data_on_other_ports() {
     assert_eq!((sighting.node, sighting.state), (leader, ProcessState::Gone));
     assert!(evidence::thread_states(pid).is_empty());
     assert_eq!((deployment.address(leader), deployment.live().len()), (None, 2));
-    assert!(matches!(deployment.kill(leader), Err(DeployError::NotRunning(_))));
+    assert_matches!(deployment.kill(leader), Err(DeployError::NotRunning(_)));
     assert_eq!(eventually(&mut *client, read("k")).await, KvAnswer::Value(Some(7)));
 
     let sighting = deployment.restart(leader).unwrap();
@@ -252,7 +253,7 @@ async fn without_nodes_calls_end_at_their_deadline_without_hurry() {
         deployment.kill(node).unwrap();
     }
     let traffic: &dyn Any = deployment.traffic();
-    let hub = &traffic.downcast_ref::<Proxies>().unwrap().hub;
+    let hub = &traffic.downcast_ref::<ProxyTraffic>().unwrap().hub;
     let dialled = |node| hub.client_counters(node).unwrap().inward.dialled;
     let before: u64 = deployment.nodes().into_iter().map(dialled).sum();
 
@@ -303,7 +304,7 @@ async fn a_write_into_a_minority_is_unknown_and_may_happen() {
     }
     let mut fresh = cluster.client(Route::Leader);
     let answer = eventually(&mut *fresh, read("k")).await;
-    assert!(matches!(answer, KvAnswer::Value(Some(1 | 2))), "{answer:?}");
+    assert_matches!(answer, KvAnswer::Value(Some(1 | 2)));
 }
 
 #[test]
@@ -328,7 +329,7 @@ async fn two_deployments_share_a_machine_and_one_may_be_slow() {
     let fast = cluster(1);
     let slow = tokio::task::spawn_blocking({
         let nodes = paths(folder.path(), 1);
-        move || start(Settings { slow_node: Some(NodeId(1)), ..settings(nodes) })
+        move || start(DeploySettings { slow_node: Some(NodeId(1)), ..settings(nodes) })
     });
     let slow = Cluster { deployment: slow.await.unwrap().unwrap(), _folder: folder };
 
@@ -352,7 +353,7 @@ async fn two_deployments_share_a_machine_and_one_may_be_slow() {
 #[tokio::test(flavor = "multi_thread")]
 async fn peers_speak_through_relays_where_there_are_any() {
     let folder = Folder::new();
-    let deployment = start(Settings { relays: true, ..settings(paths(folder.path(), 3)) });
+    let deployment = start(DeploySettings { relays: true, ..settings(paths(folder.path(), 3)) });
 
     let cluster = Cluster { deployment: deployment.unwrap(), _folder: folder };
     let relays = cluster.deployment.traffic().messages().unwrap();

@@ -5,7 +5,7 @@ use crate::deployment::{Cluster, eventually, paths, read, settings, start, write
 use crate::folder::Folder;
 use crate::skip::{has_namespaces, has_root, say};
 use crate::wait::{PATIENCE, comes_true};
-use deploy::Settings;
+use deploy::DeploySettings;
 use deploy::supervisor::evidence;
 use faults::{Heal, Link, NetworkPlan};
 use history::NodeId;
@@ -95,7 +95,7 @@ fn deploy_as(system: Housed, nodes: u16, shared_network: bool) -> Cluster {
     let folder = Folder::new();
     let system = SharedSystem::Owned(Arc::new(system));
     let settings = settings(paths(folder.path(), nodes));
-    let deployment = start(Settings { system, shared_network, ..settings });
+    let deployment = start(DeploySettings { system, shared_network, ..settings });
     Cluster { deployment: deployment.unwrap(), _folder: folder }
 }
 

@@ -7,6 +7,7 @@ use crate::command::{Background, Left, Place, code_blocks};
 use crate::wait::PATIENCE;
 use nix::sys::signal::Signal;
 use regex::Regex;
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
@@ -35,7 +36,7 @@ impl Shell {
                 for name in names {
                     let job = self.jobs.remove(name).unwrap();
                     assert_prints(&job, shown);
-                    assert!(matches!(job.wait(), Some(0) | None), "{name} failed");
+                    assert_matches!(job.wait(), Some(0) | None, "{name} failed");
                 }
             }
             "rm" => {

@@ -3,6 +3,7 @@
 use crate::command::Place;
 use crate::lifecycle::place_with;
 use serde_json::Value;
+use std::assert_matches;
 
 const RUN: &str = "run --system system/my.toml --clients 2 --rate 100";
 
@@ -52,7 +53,7 @@ fn a_command_may_stop_its_node_and_one_that_hangs_is_no_effect() {
     // A command that is repeated gets the next peer.
     let reason = receipt(&place, 1)["reason"].as_str().unwrap().to_owned();
     let peer = reason.strip_prefix("n2 gave evidence: n2 said to ");
-    assert!(matches!(peer, Some("10.77.0.1" | "10.77.0.3")), "{reason}");
+    assert_matches!(peer, Some("10.77.0.1" | "10.77.0.3"), "{reason}");
     let why = "could not be injected: `inject` for n3 did not end within 1s";
     assert_eq!(receipt(&place, 2)["reason"], why);
     // The fault is healed although its injection has failed.

@@ -7,6 +7,7 @@ use faults::CpuShare;
 use history::NodeId;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use std::assert_matches;
 use std::io::{BufRead, BufReader, Write};
 use std::os::fd::AsRawFd;
 use std::os::unix::net::UnixStream;
@@ -195,7 +196,7 @@ fn a_node_is_started_watched_and_killed() {
     assert_eq!(supervisor.await_ready(pid, PATIENCE).unwrap(), "{\"ok\":1}");
     // Node 1 is already running.
     let again = supervisor.spawn(shell(folder.path(), 1, FAMILY));
-    assert!(matches!(again, Err(SupervisorError::Refused(_))), "{again:?}");
+    assert_matches!(again, Err(SupervisorError::Refused(_)));
 
     supervisor.signal(NodeId(1), NodeSignal::Stop).unwrap();
     evidence::await_stopped(pid, PATIENCE).unwrap();
@@ -208,7 +209,7 @@ fn a_node_is_started_watched_and_killed() {
     assert_eq!(exit.status.to_string(), "SIGKILL");
     assert!(evidence::thread_states(pid).is_empty(), "reaped, not a zombie");
     let gone = supervisor.signal(NodeId(1), NodeSignal::Kill);
-    assert!(matches!(gone, Err(SupervisorError::Refused(_))), "{gone:?}");
+    assert_matches!(gone, Err(SupervisorError::Refused(_)));
     let family = family(folder.path(), 1);
     supervisor.close().unwrap();
     assert_gone(&family);
@@ -252,7 +253,7 @@ fn a_start_that_fails_says_why() {
     assert_eq!(error, "exited before it was ready (exit code 7)");
     let pid = supervisor.spawn(shell(folder.path(), 1, "exec sleep 600")).unwrap();
     let late = supervisor.await_ready(pid, Duration::from_millis(50));
-    assert!(matches!(late, Err(SupervisorError::Timeout { .. })), "{late:?}");
+    assert_matches!(late, Err(SupervisorError::Timeout { .. }));
     supervisor.close().unwrap();
     assert_gone(&[pid]);
 }
@@ -313,9 +314,9 @@ fn nodes_die_with_a_supervisor_that_is_killed() {
         .unwrap();
     assert_gone(&nodes);
     let error = supervisor.signal(NodeId(1), NodeSignal::Kill).unwrap_err();
-    assert!(matches!(error, SupervisorError::Gone(_)), "{error:?}");
+    assert_matches!(error, SupervisorError::Gone(_));
     let error = supervisor.close().unwrap_err();
-    assert!(matches!(error, SupervisorError::LeftRunning(_)), "{error:?}");
+    assert_matches!(error, SupervisorError::LeftRunning(_));
 }
 
 #[test]

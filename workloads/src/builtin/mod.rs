@@ -121,7 +121,7 @@ mod tests {
 
                 // Each of these gives a run without a bound further keys.
                 match turn {
-                    1_000 => generator.note_inquiry(),
+                    1_000 => generator.note_read_back(),
                     2_000 => generator.emphasize(Emphasis::Growth),
                     3_000 => generator.retire("k1"),
                     _ => {}

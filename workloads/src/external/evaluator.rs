@@ -98,7 +98,7 @@ impl Tables {
         if ids.len() > 1 {
             ids.sort_unstable();
             ids.dedup();
-            self.is_ambiguous |= ids.windows(2).any(|pair| pair[0].0 == pair[1].0);
+            self.is_ambiguous |= ids.array_windows().any(|[earlier, later]| earlier.0 == later.0);
         }
         ids.into()
     }

@@ -277,9 +277,9 @@ impl Generator for KeyedGenerator {
         self.shared.resting = Some(RestingKeys::new(self.seed, &mut self.shared.keys));
     }
 
-    fn note_inquiry(&mut self) {
+    fn note_read_back(&mut self) {
         if let Some(resting) = &mut self.shared.resting {
-            resting.note_inquiry();
+            resting.note_read_back();
         }
     }
 

@@ -115,7 +115,7 @@ pub trait Generator: Send {
     fn preserve_writes(&mut self) {}
 
     /// Reports that the run has read the keys that were changed so far, so that more writes can be preserved.
-    fn note_inquiry(&mut self) {}
+    fn note_read_back(&mut self) {}
 
     /// Reports that a fault has begun, so that the writes which it interrupts are preserved.
     fn note_fault(&mut self) {}

@@ -176,8 +176,8 @@ impl<G: Generator> Generator for Opening<G> {
         self.usual.preserve_writes();
     }
 
-    fn note_inquiry(&mut self) {
-        self.usual.note_inquiry();
+    fn note_read_back(&mut self) {
+        self.usual.note_read_back();
     }
 
     fn note_fault(&mut self) {

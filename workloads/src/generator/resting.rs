@@ -4,7 +4,7 @@
 //! back. The run reads the new keys after each recovery, so their share shrinks the longer it has not done so.
 //! The first writes of each fault all rest, because a node that is about to be deposed takes them.
 //!
-//! If the keys are bounded, a fixed few rest. Each is written once between two inquiries.
+//! If the keys are bounded, a fixed few rest. Each is written once between two read-backs.
 
 use crate::generator::keys::ActiveKeys;
 use crate::{Completion, Invocation};
@@ -15,7 +15,7 @@ use std::collections::HashSet;
 const SHORTEST_GAP: u64 = 3;
 /// How many writes in a row go to new keys when a fault begins.
 const WRITES_PER_FAULT: u64 = 2;
-/// The gap grows with the square of the changes since the last inquiry, in these units.
+/// The gap grows with the square of the changes since the last read-back, in these units.
 const GAP_UNIT: u64 = 8;
 /// One in so many changes is the second change of a key.
 const SECOND_CHANGE_ONE_IN: u64 = 3;
@@ -36,7 +36,7 @@ pub(super) struct RestingKeys {
     gap: u64,
     /// How many more writes go to new keys before that, because a fault has begun.
     writes_of_fault: u64,
-    changes_since_inquiry: u64,
+    changes_since_read_back: u64,
     /// The keys whose first write is in flight.
     opened: HashSet<String>,
     /// Keys with a first write that was acknowledged or is waiting for a late answer, oldest first.
@@ -56,7 +56,7 @@ impl RestingKeys {
             draw: Random::new(seed, STREAM),
             gap: 0,
             writes_of_fault: 0,
-            changes_since_inquiry: 0,
+            changes_since_read_back: 0,
             opened: HashSet::new(),
             written: Vec::new(),
             changeable: Vec::new(),
@@ -82,9 +82,9 @@ impl RestingKeys {
             return Some(RestingChange::First(key));
         }
 
-        self.changes_since_inquiry += 1;
-        // The gap grows with the square of the changes since the last inquiry, so ever fewer writes are diverted.
-        self.gap = SHORTEST_GAP + (self.changes_since_inquiry / GAP_UNIT).pow(2);
+        self.changes_since_read_back += 1;
+        // The gap grows with the square of the changes since the last read-back, so ever fewer writes are diverted.
+        self.gap = SHORTEST_GAP + (self.changes_since_read_back / GAP_UNIT).pow(2);
         if !self.changeable.is_empty() && self.draw.below(SECOND_CHANGE_ONE_IN) == 0 {
             let place = self.draw.below(self.changeable.len() as u64) as usize;
             return Some(RestingChange::Second(self.changeable.swap_remove(place)));
@@ -126,8 +126,8 @@ impl RestingKeys {
         }
     }
 
-    pub(super) fn note_inquiry(&mut self) {
-        self.changes_since_inquiry = 0;
+    pub(super) fn note_read_back(&mut self) {
+        self.changes_since_read_back = 0;
         self.gap = self.gap.min(SHORTEST_GAP);
         let idle = self.reused.iter().flatten().filter(|key| !self.opened.contains(*key));
         self.free = idle.cloned().collect();
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn under_a_bound_one_acknowledged_write_rests_between_two_inquiries() {
+    fn under_a_bound_one_acknowledged_write_rests_between_two_read_backs() {
         let settings =
             Settings { seed: 1, keys: 4, retire_operations: Settings::NEVER, retire_unknown: 1 };
         let mut generator = crate::by_name("kv").unwrap().generator(&settings).unwrap();
@@ -200,7 +200,7 @@ mod tests {
                 generator.complete(&caller, &invocation, &completion);
             }
             assert_eq!(uses, refusals + 1, "{why}");
-            generator.note_inquiry();
+            generator.note_read_back();
         }
         assert!(generator.final_reads().iter().any(|read| read.key_text() == "k4"));
     }
@@ -209,7 +209,7 @@ mod tests {
     fn a_resting_key_is_written_once_and_may_be_deleted() {
         let (generator, changes) = play(20_000, |step, generator, _| {
             if step % 200 == 0 {
-                generator.note_inquiry();
+                generator.note_read_back();
             }
         });
         let count = |wanted: &[&str]| changes.values().filter(|made| *made == wanted).count();

@@ -6,6 +6,7 @@ use crate::oracle::random::Random;
 use checker::{CheckResult, Halt, Limits, Verdict};
 use history::{ForeignOptions, Format, History, NodeId, read_foreign, read_jsonl};
 use serde_json::{Value, json};
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -307,9 +308,7 @@ fn a_model_that_accepts_wrong_answers_is_noticed() {
         _ => register(state, f, value),
     });
     let warnings = lax.warnings(&history, &options()).unwrap();
-    assert!(
-        matches!(&warnings[..], [warning] if warning.contains("20 of 20") && warning.contains("`read`"))
-    );
+    assert_matches!(&warnings[..], [warning] if warning.contains("20 of 20") && warning.contains("`read`"));
 }
 
 #[test]

@@ -118,7 +118,7 @@ fn date(text: &str) -> Option<(i128, Notation)> {
 pub(super) fn billionths(text: &str) -> Option<i128> {
     let (mantissa, exponent) = text.split_once('e').unwrap_or((text, "0"));
     let (whole, fraction) = mantissa.split_once(['.', ',']).unwrap_or((mantissa, "0"));
-    if !is_digits(whole.strip_prefix('-').unwrap_or(whole)) || !is_digits(fraction) {
+    if !is_digits(whole.trim_prefix('-')) || !is_digits(fraction) {
         return None;
     }
     let fraction = &fraction[..fraction.len().min(18)];

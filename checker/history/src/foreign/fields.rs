@@ -93,7 +93,7 @@ pub(super) fn is_named(fields: &[FieldName], meaning: &str) -> bool {
 
 /// Takes the key that these fields make up: their value if they agree, and otherwise a list in the order of their names.
 pub(super) fn join_key(parts: &mut Cells) -> Option<Value> {
-    if parts.windows(2).all(|pair| pair[0].1 == pair[1].1) {
+    if parts.array_windows().all(|[earlier, later]| earlier.1 == later.1) {
         return parts.drain(..).next().map(|(_, key)| key).filter(|key| !key.is_null());
     }
     parts.sort_by(|a, b| a.0.cmp(&b.0));

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 /// Parses a token that is not a collection, a string or a character.
 pub(super) fn atom(token: &str) -> Result<Value, String> {
-    let unsigned = token.strip_prefix(['+', '-']).unwrap_or(token);
+    let unsigned = token.trim_prefix(['+', '-']);
     if unsigned.starts_with(|first: char| first.is_ascii_digit()) {
         return number(token).ok_or_else(|| format!("`{}` is not a number", shortened(token)));
     }
@@ -50,8 +50,8 @@ pub(super) fn unknown_fields(names: &[impl AsRef<str>]) -> String {
 
 /// Parses an integer, a ratio or a decimal. Returns `None` if the token is malformed or ambiguous.
 fn number(token: &str) -> Option<Value> {
-    let token = token.strip_prefix('+').unwrap_or(token);
-    let unsigned = token.strip_prefix('-').unwrap_or(token);
+    let token = token.trim_prefix('+');
+    let unsigned = token.trim_prefix('-');
     if let Some(hexadecimal) = unsigned.strip_prefix("0x") {
         // The address of an object, as in `#object[java.lang.Object 0x3fa1 "…"]`. Its value does
         // not matter.
@@ -64,7 +64,7 @@ fn number(token: &str) -> Option<Value> {
     }
     match &unsigned[integer_digits..] {
         // The suffix `N` marks a big integer.
-        "" | "N" => Some(exact::number(token.strip_suffix('N').unwrap_or(token))),
+        "" | "N" => Some(exact::number(token.trim_suffix('N'))),
         rest => match rest.strip_prefix('/') {
             Some(denominator) => is_digits(denominator).then(|| exact::exact_number(token)),
             None => fraction(token, rest),
@@ -75,12 +75,12 @@ fn number(token: &str) -> Option<Value> {
 /// Parses a number with a fraction or an exponent. `rest` is the part after the leading digits.
 fn fraction(token: &str, rest: &str) -> Option<Value> {
     // The suffix `M` marks a big decimal.
-    let token = token.strip_suffix('M').unwrap_or(token);
-    let rest = rest.strip_suffix('M').unwrap_or(rest);
+    let token = token.trim_suffix('M');
+    let rest = rest.trim_suffix('M');
     let (fraction, exponent) = rest.split_once(['e', 'E']).unwrap_or((rest, "0"));
     let is_fraction_valid =
         matches!(fraction, "" | ".") || fraction.strip_prefix('.').is_some_and(is_digits);
-    let is_exponent_valid = is_digits(exponent.strip_prefix(['+', '-']).unwrap_or(exponent));
+    let is_exponent_valid = is_digits(exponent.trim_prefix(['+', '-']));
     (is_fraction_valid && is_exponent_valid).then(|| exact::number(token))
 }
 

@@ -74,7 +74,7 @@ pub(super) fn lines(text: &str) -> impl Iterator<Item = Line<'_>> {
     let mut at = 0;
     let all = text.split_inclusive('\n').map(move |whole| {
         let line = whole.strip_suffix('\n');
-        let bare = line.map_or(whole, |line| line.strip_suffix('\r').unwrap_or(line));
+        let bare = line.map_or(whole, |line| line.trim_suffix('\r'));
         at += whole.len();
         Line { at: at - whole.len(), text: bare, terminated: line.is_some() }
     });

@@ -73,7 +73,7 @@ pub(super) fn order(events: &mut [RawEvent], warnings: &mut Vec<String>) -> Orde
         return Order::Position;
     };
 
-    if let Some(at) = times.windows(2).position(|pair| pair[1] < pair[0]) {
+    if let Some(at) = times.array_windows().position(|[earlier, later]| later < earlier) {
         warnings.push(format!(
             "line {}: the time goes back, so the times decide and not the order of the lines (a \
              history of harness itself needs a header as its first line, such as {EXAMPLE})",

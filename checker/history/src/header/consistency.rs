@@ -60,7 +60,7 @@ impl Header {
     /// `:PL-SS`. Capitals and the colon of a keyword do not matter.
     #[must_use]
     pub fn consistency_model(name: &str) -> Option<&'static str> {
-        let name = name.strip_prefix(':').unwrap_or(name);
+        let name = name.trim_prefix(':');
         let mut known = Self::consistency_models().map(|usual| (usual, usual)).chain(SYNONYMS);
         known.find(|(other, _)| other.eq_ignore_ascii_case(name)).map(|(_, usual)| usual)
     }

@@ -123,7 +123,7 @@ fn take_header(
         None => {
             // The header has no newline, so it is the unterminated rest of the input.
             let line = last_line(first.end.take(), 1)?;
-            let line = line.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&line);
+            let line = line.trim_prefix(BYTE_ORDER_MARK);
             if line.is_empty() && blank_lines == 0 {
                 return Err(HistoryError::Empty);
             }

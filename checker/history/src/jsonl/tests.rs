@@ -7,6 +7,7 @@ use super::{LONGEST_LINE_BYTES, parse, scan};
 use crate::{Event, History, HistoryError, Order, read_jsonl};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
+use std::assert_matches;
 use std::io::{self, Read};
 
 struct Random(ChaCha8Rng);
@@ -235,7 +236,7 @@ fn the_scan_declines_nothing_that_our_recorders_write() {
 
 /// The reference reader: parses every line with serde, then pairs all events.
 fn plainly(file: &[u8]) -> Result<History, String> {
-    let file = file.strip_prefix(b"\xef\xbb\xbf").unwrap_or(file);
+    let file = file.trim_prefix(b"\xef\xbb\xbf");
     let mut lines = file.split_inclusive(|byte| *byte == b'\n');
     let (header, has_initial) =
         parse::header(lines.next().unwrap_or_default()).map_err(|e| e.to_string())?;
@@ -397,7 +398,7 @@ fn a_line_without_end_is_refused_before_it_is_in_memory() {
 
     let mut blocks = LineBlocks::new(io::repeat(b'x'), (30 << 20) + 1);
     let block = blocks.next(Vec::new()).expect("a block");
-    assert!(matches!(block.end, Some(InputEnd::LongLine)));
+    assert_matches!(block.end, Some(InputEnd::LongLine));
     assert_eq!(block.bytes.len() as u64, LONGEST_LINE_BYTES);
     assert!(blocks.next(block.bytes).is_none(), "nothing is read after a line that is too long");
 }
@@ -430,6 +431,6 @@ fn a_malformed_line_ends_the_reading() {
     let file = format!("{{\"history\":1,\"workload\":\"kv\"}}\n{}", "no event\n".repeat(100_000));
     let mut bytes = 0;
     let refused = read_in_blocks(Counting(&mut bytes, file.as_bytes()), 1, 1 << 10);
-    assert!(matches!(refused, Err(HistoryError::Event { line: 2, .. })));
+    assert_matches!(refused, Err(HistoryError::Event { line: 2, .. }));
     assert!(bytes <= 2 << 10, "{bytes} bytes were read");
 }

@@ -9,6 +9,7 @@ use history::{
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use serde_json::{Value, json};
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 
@@ -195,7 +196,7 @@ fn a_byte_order_mark_is_skipped_and_nothing_else_is() {
     let text = with_header(lines);
     let marked = format!("\u{feff}{text}");
     assert_eq!(read_jsonl(marked.as_bytes()).unwrap(), read_jsonl(text.as_bytes()).unwrap());
-    assert!(matches!(read_jsonl("\u{feff}".as_bytes()), Err(HistoryError::Empty)));
+    assert_matches!(read_jsonl("\u{feff}".as_bytes()), Err(HistoryError::Empty));
 
     let torn = read_jsonl("\u{feff}{\"history\":1,\"workload\":\"kv\"}".as_bytes()).unwrap();
     assert_eq!(torn.warnings.len(), 1, "the header lacks its newline");
@@ -353,9 +354,9 @@ fn numbers_of_any_size_are_kept_and_written_again() {
 
 #[test]
 fn what_is_not_a_history_is_named() {
-    assert!(matches!(read_jsonl(&b""[..]), Err(HistoryError::Empty)));
+    assert_matches!(read_jsonl(&b""[..]), Err(HistoryError::Empty));
     let binary: Vec<u8> = (0..=255).collect();
-    assert!(matches!(read_jsonl(&binary[..]), Err(HistoryError::Header { .. })));
+    assert_matches!(read_jsonl(&binary[..]), Err(HistoryError::Header { .. }));
     let garbage = refused("[1,\"kv\"]\n");
     assert!(garbage.starts_with("line 1, column 1: this is not a JSON object"), "{garbage}");
     for version in [0, 3] {
@@ -500,16 +501,19 @@ fn outcomes_are_what_was_recorded() {
     .unwrap();
     let outcomes: Vec<_> =
         history.operations.iter().map(|operation| (&operation.outcome, operation.end)).collect();
-    assert!(
-        matches!(outcomes[0], (Outcome::Info { index: Some(3), .. }, None)),
+    assert_matches!(
+        outcomes[0],
+        (Outcome::Info { index: Some(3), .. }, None),
         "an info has no end, because it may still take effect"
     );
-    assert!(
-        matches!(outcomes[1], (Outcome::Fail { index: 4, .. }, Some(4))),
+    assert_matches!(
+        outcomes[1],
+        (Outcome::Fail { index: 4, .. }, Some(4)),
         "a fail ends with its completion"
     );
-    assert!(
-        matches!(outcomes[2], (Outcome::Info { index: None, .. }, None)),
+    assert_matches!(
+        outcomes[2],
+        (Outcome::Info { index: None, .. }, None),
         "an operation without a completion is an info without an index"
     );
 }

@@ -142,7 +142,7 @@ impl<'a> Texts<'a> {
 
     /// Returns whether some text is a prefix of another.
     pub(super) fn are_nested(&self) -> bool {
-        self.groups.windows(2).any(|pair| pair[1].text.starts_with(pair[0].text))
+        self.groups.array_windows().any(|[earlier, later]| later.text.starts_with(earlier.text))
     }
 
     /// Returns the number of steps that [`Self::beginnings`] takes.

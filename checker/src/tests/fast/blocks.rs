@@ -7,10 +7,10 @@ use crate::shrink::{CallDependencies, Draft};
 use crate::specs::register::{Op, Ret};
 use crate::tests::agree::{for_each_history_of_three, replay, search_says};
 use crate::tests::draw::{Draw, Family, history};
-use crate::tests::has_touching_calls;
 use crate::tests::oracle::is_legal;
-use crate::tests::{EMPTY, Plain};
+use crate::tests::{EMPTY, Plain, has_touching_calls};
 use crate::{Call, Finding, Limits};
+use std::assert_matches;
 
 /// Checks a history with the register algorithm. Returns `None` if it declines.
 fn blocks_say(calls: &[Call<Plain>]) -> Option<bool> {
@@ -133,5 +133,5 @@ fn repeated_values_of_one_client_take_few_steps() {
     let limits = Limits { steps: 40 * count, ..Limits::default() };
     let mut budget = Budget::new(limits, &|| false);
     let found = decide(&key_history, u64::MAX, false, &mut budget);
-    assert!(matches!(found, Ok(Finding::Legal { .. })), "{found:?}");
+    assert_matches!(found, Ok(Finding::Legal { .. }));
 }

@@ -7,6 +7,7 @@ use crate::tests::draw::{Draw, Family};
 use crate::tests::generate::{Item, Source, every, history, small};
 use crate::tests::oracle::is_legal;
 use crate::{Answer, Budget, Call, Finding, Limits, Spec, Verdict};
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 type Small = List<u8>;
@@ -175,7 +176,7 @@ fn a_long_list_takes_steps_in_proportion() {
     let initial = List(vec![]);
     let mut budget = Budget::new(Limits { steps: 20 * count, ..Limits::default() }, &|| false);
     let found = initial.specialised(&calls, true, &mut budget);
-    assert!(matches!(found, Ok(Finding::Legal { order, .. }) if order.len() == calls.len()));
+    assert_matches!(found, Ok(Finding::Legal { order, .. }) if order.len() == calls.len());
     assert_heeds_budget(&initial, &calls);
 }
 

@@ -5,6 +5,7 @@ use crate::specs::lock::{Lock, Op, Ret};
 use crate::tests::generate::{Item, every};
 use crate::tests::oracle::is_legal;
 use crate::{Budget, Call, Finding, Limits, SequentialSpec, Spec, Verdict};
+use std::assert_matches;
 
 const FREE: Lock = Lock { holder: None, token: None };
 
@@ -112,7 +113,7 @@ fn a_release_of_unknown_outcome_lets_others_acquire() {
     for [first, second] in [[None, None], [Some(1), Some(2)]] {
         let calls = [acquire(0, 1, 1, first), lost.clone(), acquire(9, 10, 2, second)];
         let found = find(&FREE, &calls);
-        assert!(matches!(&found, Finding::Legal { order, .. } if *order == [0, 1, 2]), "{found:?}");
+        assert_matches!(&found, Finding::Legal { order, .. } if *order == [0, 1, 2]);
     }
 }
 
@@ -162,7 +163,7 @@ fn many_holds_take_steps_in_proportion() {
 
         let mut budget = Budget::new(Limits { steps: 10 * count, ..Limits::default() }, &|| false);
         let found = FREE.specialised(&calls, true, &mut budget);
-        assert!(matches!(found, Ok(Finding::Legal { order, .. }) if order.len() == calls.len()));
+        assert_matches!(found, Ok(Finding::Legal { order, .. }) if order.len() == calls.len());
         assert_heeds_budget(&FREE, &calls);
     }
 }

@@ -7,6 +7,7 @@ use crate::tests::replay::assert_order;
 use crate::tests::simulate::{Calls, simulate};
 use crate::tests::sort_calls;
 use crate::{Call, Finding};
+use std::assert_matches;
 
 const EMPTY: Stack<u64> = Stack(Vec::new());
 
@@ -69,5 +70,5 @@ fn pops_of_unknown_outcome_cause_no_false_alarm() {
     // This is legal if the pops take 4 and 6. Neither 0 nor 6 has a deadline, and 0 gets the pop.
     let mut calls = vec![push(0, 1), push(2, 3), push(4, 5), push(6, 7)];
     calls.extend([pop(7, 9, Some(2)), unknown(8), unknown(9)]);
-    assert!(matches!(find(&EMPTY, &calls), Finding::Declined(_)));
+    assert_matches!(find(&EMPTY, &calls), Finding::Declined(_));
 }

@@ -7,6 +7,7 @@ use crate::tests::draw::{Draw, Family};
 use crate::tests::generate::{Item, Source, every, history, small};
 use crate::tests::oracle::is_legal;
 use crate::{Budget, Call, Finding, Limits, Spec, Verdict};
+use std::assert_matches;
 
 fn append(start: u64, end: u64, text: &str) -> Call<Text> {
     call(start, end, Op::Append(text.to_owned()), Ret::Done)
@@ -127,14 +128,14 @@ fn repeated_texts_are_told_apart_by_time() {
         [(&early, "aab", "ab", [0, 2, 3, 4]), (&late, "wab", "wb", [1, 2, 3, 4])]
     {
         let with = |string| calls.iter().cloned().chain([read(8, 9, string)]).collect::<Vec<_>>();
-        assert!(matches!(find(&empty(), &with(right)), Finding::Legal { .. }), "{right}");
+        assert_matches!(find(&empty(), &with(right)), Finding::Legal { .. }, "{right}");
         assert_eq!(proof(&with(wrong)), why, "{wrong}");
     }
 
     // The read shows the write. If it showed the append of `a`, the string would also contain the
     // text before that append.
     let written = [append(0, 1, "b"), write(2, 9, "a"), append(3, 9, "a"), read(4, 9, "a")];
-    assert!(matches!(find(&empty(), &written), Finding::Legal { .. }));
+    assert_matches!(find(&empty(), &written), Finding::Legal { .. });
 }
 
 /// Without writes, the real-time order determines which of several equal appends is shown.
@@ -323,7 +324,7 @@ fn repeated_texts_take_steps_in_proportion() {
     calls.push(read(4 * count, 4 * count + 1, ""));
     let mut budget = Budget::new(Limits { steps: 40 * count, ..Limits::default() }, &|| false);
     let found = empty().specialised(&calls, true, &mut budget);
-    assert!(matches!(found, Ok(Finding::Illegal { .. })), "{found:?}");
+    assert_matches!(found, Ok(Finding::Illegal { .. }));
 }
 
 #[test]
@@ -343,7 +344,7 @@ fn a_long_string_takes_steps_in_proportion() {
 
     let mut budget = Budget::new(Limits { steps: 40 * count, ..Limits::default() }, &|| false);
     let found = empty().specialised(&calls, true, &mut budget);
-    assert!(matches!(found, Ok(Finding::Legal { order, .. }) if order.len() == calls.len()));
+    assert_matches!(found, Ok(Finding::Legal { order, .. }) if order.len() == calls.len());
     assert_heeds_budget(&empty(), &calls);
 }
 

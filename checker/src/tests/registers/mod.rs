@@ -67,7 +67,7 @@ fn random_history(seed: u64) -> Vec<Operation> {
 /// Asserts that each step is a fact of the history, and that the counterexample stands alone.
 fn assert_is_proof(history: &[Operation], model: Model, proof: &Anomaly) {
     for case in &proof.cases {
-        assert!(case.windows(2).all(|pair| pair[0].to == pair[1].from), "{proof:?}");
+        assert!(case.array_windows().all(|[earlier, later]| earlier.to == later.from), "{proof:?}");
         assert!(proof.kind != AnomalyKind::NoOrder || case[0].from == case[case.len() - 1].to);
         for step in case {
             let from = history[step.from as usize];

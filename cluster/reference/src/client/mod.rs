@@ -24,7 +24,7 @@ use super::channel;
 use super::probe::node_id;
 use super::shards::keys;
 use bytes::Bytes;
-use clients::grpc::UnaryConnection;
+use clients::grpc_connection::UnaryConnection;
 use clients::targets::Targets;
 use cluster::proto::kv_client::KvClient as Stub;
 use cluster::proto::request::Operation;

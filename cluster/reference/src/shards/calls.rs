@@ -183,6 +183,7 @@ fn node_shards(response: ListShardsResponse) -> NodeShards {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     #[test]
     fn only_a_refusal_says_that_no_handover_has_started() {
@@ -196,12 +197,9 @@ mod tests {
         };
 
         let definite = ErrorCode::DefinitelyNotApplied;
-        assert!(matches!(of(definite, Reason::InvalidChange), HandoverError::Refused(_)));
-        assert!(matches!(of(definite, Reason::ChangePending), HandoverError::Busy(_)));
-        assert!(matches!(of(ErrorCode::NotLeader, Reason::Unspecified), HandoverError::Busy(_)));
-        assert!(matches!(
-            of(ErrorCode::UnknownOutcome, Reason::Deadline),
-            HandoverError::Unknown(_)
-        ));
+        assert_matches!(of(definite, Reason::InvalidChange), HandoverError::Refused(_));
+        assert_matches!(of(definite, Reason::ChangePending), HandoverError::Busy(_));
+        assert_matches!(of(ErrorCode::NotLeader, Reason::Unspecified), HandoverError::Busy(_));
+        assert_matches!(of(ErrorCode::UnknownOutcome, Reason::Deadline), HandoverError::Unknown(_));
     }
 }

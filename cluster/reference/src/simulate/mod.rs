@@ -27,7 +27,7 @@ const SHARDS_OF_BUGS: u32 = 4;
 
 /// The settings of a simulation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Simulation {
+pub struct StoreSimulation {
     /// The seed. The same settings and seed give the same simulation.
     pub seed: u64,
     /// The number of nodes, 3 to 7.
@@ -132,7 +132,7 @@ fn timed(time: Time, what: &dyn Display) -> String {
     format!("{:>8.3} s  {what}", Duration::from_micros(time).as_secs_f64())
 }
 
-impl Simulation {
+impl StoreSimulation {
     /// Returns an iterator over the episodes. Each episode is a new cluster, which is simulated
     /// when the iterator reaches it.
     ///
@@ -174,7 +174,7 @@ impl Simulation {
         Err(Failure::usage(text).hint(hint))
     }
 
-    /// Like [`Simulation::episodes`], with layers around the Raft core.
+    /// Like [`StoreSimulation::episodes`], with layers around the Raft core.
     pub fn episodes_with(
         &self,
         Layers { relays, shards }: Layers,

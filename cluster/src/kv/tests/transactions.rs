@@ -1,6 +1,7 @@
 //! Transactions and ranges.
 
 use super::*;
+use std::assert_matches;
 
 fn read_both(store: &Store) -> (Option<Bytes>, Option<Bytes>) {
     (store.read(b"a"), store.read(b"b"))
@@ -92,7 +93,7 @@ fn results_that_are_too_large_for_the_session_table_are_refused() {
         execute(&mut store, transaction(vec![], operations, vec![]))
     };
     assert_eq!(write(3), Answer::TooLarge);
-    assert!(matches!(write(2), Answer::Transaction(_)));
+    assert_matches!(write(2), Answer::Transaction(_));
 }
 
 #[test]

@@ -194,6 +194,7 @@ impl Greeting {
 mod tests {
     use super::Stage::{Active, Blank};
     use super::*;
+    use std::assert_matches;
 
     /// Returns the greeting of a founder of nodes 1 to 3. Node 1 calls node 2.
     fn node(from: NodeId, stage: Stage, identities: &[(NodeId, u64)]) -> Greeting {
@@ -246,7 +247,7 @@ mod tests {
         let caller = node(1, Active, &[(1, 10)]);
         let callee = node(2, Active, &[(2, 20)]);
         let misdirected = callee.check(&Greeting { to: 3, ..caller.clone() });
-        assert!(matches!(misdirected, Err(Refusal::Misdirected { .. })));
+        assert_matches!(misdirected, Err(Refusal::Misdirected { .. }));
         let foreign = callee.check(&Greeting { cluster: 2, ..caller });
         assert_eq!(foreign, Err(Refusal::OtherCluster { caller: (1, 2), callee: (2, 1) }));
     }

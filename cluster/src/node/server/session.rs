@@ -319,6 +319,7 @@ impl UnansweredCall {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     #[test]
     fn no_more_is_read_than_the_other_side_takes() {
@@ -362,7 +363,7 @@ mod tests {
         let mut context = Context::from_waker(Waker::noop());
         assert!(state.poll_answer(&mut context).is_pending(), "one call is not answered yet");
         state.answers.push_back((1, SessionResponse::default()));
-        assert!(matches!(state.poll_answer(&mut context), Poll::Ready(Some(_))));
-        assert!(matches!(state.poll_answer(&mut context), Poll::Ready(None)));
+        assert_matches!(state.poll_answer(&mut context), Poll::Ready(Some(_)));
+        assert_matches!(state.poll_answer(&mut context), Poll::Ready(None));
     }
 }

@@ -225,6 +225,7 @@ fn limit(what: &str, bytes: &[u8], most: usize) -> Result<usize, Error> {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
+    use std::assert_matches;
 
     use super::*;
 
@@ -264,8 +265,8 @@ mod tests {
             request_kind(Request { session: 5, ..request(read(0)) }).is_ok(),
             "a read needs no sequence"
         );
-        assert!(matches!(request_kind(request(read(1))), Ok(RequestKind::LeaseRead(_))));
-        assert!(matches!(request_kind(request(read(2))), Ok(RequestKind::StaleRead(_))));
+        assert_matches!(request_kind(request(read(1))), Ok(RequestKind::LeaseRead(_)));
+        assert_matches!(request_kind(request(read(2))), Ok(RequestKind::StaleRead(_)));
         assert_eq!(reason(request(read(77))), Reason::Malformed, "77 is no consistency level");
     }
 }

@@ -1,5 +1,6 @@
 //! Single machines, for what the simulator's small clients never reach: limits and revisions.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use super::{append, bytes, id, read, transaction};
@@ -107,7 +108,7 @@ fn the_answer_to_a_read_is_never_stored() {
     let mut groups = Groups::new();
     for _ in 0..2 {
         let response = groups.run(7, 1, transaction([read("a"), read("z")]));
-        assert!(matches!(response, Response::Executed(Some(_))), "{response:?}");
+        assert_matches!(response, Response::Executed(Some(_)));
     }
 }
 
@@ -120,11 +121,11 @@ fn a_session_that_was_evicted_is_not_mistaken_for_a_new_one() {
 
     (1..=SESSIONS_MAX as u64 + 1).for_each(|session| drop(run(session, 1)));
     assert_eq!(run(1, 1), Response::SessionExpired, "session 1 is the oldest, so it was evicted");
-    assert!(matches!(run(2, 1), Response::Replayed(Some(_))), "session 2 is still known");
+    assert_matches!(run(2, 1), Response::Replayed(Some(_)), "session 2 is still known");
 
     (2..=ANSWERS_MAX as u64 + 1).for_each(|sequence| drop(run(2, sequence)));
     assert_eq!(run(2, 1), Response::SessionStale, "the oldest answer was dropped");
-    assert!(matches!(run(2, 2), Response::Replayed(Some(_))));
+    assert_matches!(run(2, 2), Response::Replayed(Some(_)));
 }
 
 #[test]
@@ -161,5 +162,5 @@ fn a_large_range_is_handed_over_and_deleted_in_many_steps() {
     assert_eq!(groups.machines[2].range, Some(KeyRange { start: bytes("c"), end: bytes("na") }));
 
     let retry = groups.run(7, 1, transaction([append("b", "x"), append("d", "x")]));
-    assert!(matches!(retry, Response::Replayed(Some(_))), "{retry:?}");
+    assert_matches!(retry, Response::Replayed(Some(_)));
 }

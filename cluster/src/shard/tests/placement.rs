@@ -1,5 +1,6 @@
 //! Where shards begin, and how they follow the voters.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 
 use super::bytes;
@@ -75,7 +76,7 @@ fn a_split_takes_effect_when_the_map_is_switched() {
     for (at, nodes) in
         [("c", vec![]), ("d", vec![1, 2]), ("d", vec![1, 2, 2]), ("d", vec![1, 2, 9])]
     {
-        assert!(matches!(done.split(bytes(at), nodes, &voters(5)), Err(Refused::Invalid(_))));
+        assert_matches!(done.split(bytes(at), nodes, &voters(5)), Err(Refused::Invalid(_)));
     }
 }
 

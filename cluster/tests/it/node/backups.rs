@@ -2,6 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test may fail where it stands")]
 
+use std::assert_matches;
 use std::future::pending;
 use std::path::Path;
 use std::time::Duration;
@@ -110,7 +111,7 @@ async fn an_archive_whose_entries_are_discarded_says_so_and_stays_usable() {
     [1, 2, 3].into_iter().for_each(|id| nodes.start_again(id));
 
     let error = timeout(TIMEOUT, archive.task).await.unwrap().unwrap().unwrap_err();
-    assert!(matches!(error, BackupError::Behind { .. }), "{error}");
+    assert_matches!(error, BackupError::Behind { .. }, "{error}");
     assert!(error.to_string().contains("the log begins at entry"), "{error}");
     assert_eq!(backup::load(&file, None).unwrap().read(b"k"), Some("1".into()));
 }
@@ -129,7 +130,7 @@ async fn an_archive_that_is_stopped_before_it_has_caught_up_says_so() {
     put(&nodes, "k", "2").await;
     drop(stop);
     let error = task.await.unwrap().unwrap_err();
-    assert!(matches!(error, BackupError::Behind { .. }), "{error}");
+    assert_matches!(error, BackupError::Behind { .. }, "{error}");
     assert_eq!(backup::load(&file, None).unwrap().read(b"k"), Some("1".into()));
 
     let empty = folder.path().join("empty");
@@ -177,7 +178,7 @@ async fn a_node_that_lacks_acknowledged_writes_serves_a_backup_only_with_the_bug
             let patient = source.clone();
             source.timeout = Duration::from_millis(300);
             let error = backup::take(&source, &file, pending(), |_| {}).await.unwrap_err();
-            assert!(matches!(error, BackupError::Unavailable(_)), "{error}");
+            assert_matches!(error, BackupError::Unavailable(_), "{error}");
             assert_eq!(
                 std::fs::read_dir(folder.path()).unwrap().count(),
                 0,

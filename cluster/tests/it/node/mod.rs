@@ -12,6 +12,7 @@ mod shards;
 mod starts;
 mod streams;
 
+use std::assert_matches;
 use std::time::Duration;
 
 use crate::simulated_time::{simulate_time, stand_still_until};
@@ -86,7 +87,7 @@ async fn without_a_quorum_a_write_is_unknown_a_read_is_not_and_later_both_work()
     others.iter().for_each(|id| nodes.stop(*id));
     client.deadline_ms = 100;
     let unknown = client.execute(write("k", "2")).await;
-    assert!(matches!(unknown, Answer::Error(ErrorCode::UnknownOutcome, ..)), "{unknown:?}");
+    assert_matches!(unknown, Answer::Error(ErrorCode::UnknownOutcome, ..));
     let failed = client.execute(read("k")).await;
     let Answer::Error(code, ..) = failed else { panic!("{failed:?}") };
     assert!([ErrorCode::DefinitelyNotApplied, ErrorCode::NotLeader].contains(&code));
@@ -124,8 +125,9 @@ async fn a_stale_read_says_so_and_needs_nobody() {
     assert_eq!(client.execute(stale_read("k")).await, Answer::value("1"));
     assert_eq!(client.read_kind(), Some(ReadKind::Stale));
     client.deadline_ms = 100;
-    assert!(
-        matches!(client.execute(read("k")).await, Answer::Error(..)),
+    assert_matches!(
+        client.execute(read("k")).await,
+        Answer::Error(..),
         "an ordinary read needs a quorum"
     );
 }
@@ -153,7 +155,7 @@ async fn a_lease_read_says_so_and_a_lease_ends() {
     let follower = nodes.ids().find(|id| *id != leader).unwrap();
     let mut other = nodes.client(follower).await;
     let redirect = other.execute(lease_read("k")).await;
-    assert!(matches!(redirect, Answer::Error(ErrorCode::NotLeader, ..)), "{redirect:?}");
+    assert_matches!(redirect, Answer::Error(ErrorCode::NotLeader, ..));
     other.forward = true;
     assert_eq!(other.execute(lease_read("k")).await, Answer::value("1"));
 
@@ -164,7 +166,7 @@ async fn a_lease_read_says_so_and_a_lease_ends() {
     stand_still_until(|| stopped.elapsed() > ELECTION);
     client.deadline_ms = 100;
     let failed = client.execute(lease_read("k")).await;
-    assert!(matches!(failed, Answer::Error(..)), "{failed:?}");
+    assert_matches!(failed, Answer::Error(..));
 }
 
 #[tokio::test(start_paused = true)]

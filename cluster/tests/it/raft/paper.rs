@@ -7,6 +7,7 @@ use cluster::raft::{
     Body, Effect, Entry, Event, HardState, Payload, Position, Recovered, Rejection, Role, Snapshot,
     Term, Timer,
 };
+use std::assert_matches;
 use std::sync::Arc;
 
 /// Starts a cluster whose nodes have the given logs. Each log is written as the terms of its
@@ -160,7 +161,7 @@ fn section_5_3_an_append_without_its_base_is_refused_and_changes_nothing() {
     let base = Position { term: 3, index: 3 };
     receive(&mut network, 2, 1, 3, Body::Append { base, entries, commit: 4 });
     assert_eq!((network.terms(1), network.commit(1)), (vec![1, 1, 2], 0));
-    assert!(matches!(network.sent(1)[0].body, Body::AppendRejected { base: 3, .. }));
+    assert_matches!(network.sent(1)[0].body, Body::AppendRejected { base: 3, .. });
 }
 
 #[test]

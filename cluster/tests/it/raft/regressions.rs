@@ -15,6 +15,7 @@ use cluster::raft::{
     Body, Change, Configuration, Effect, Entry, Event, HardState, Index, Message, NodeId, Payload,
     Position, Raft, Recovered, Role, Timer,
 };
+use std::assert_matches;
 
 /// Fires these nodes' election timers in turn, up to four times each, until one node becomes
 /// leader.
@@ -54,14 +55,6 @@ fn cluster_with_lagging_node() -> Network {
     // snapshot.
     (0..3).for_each(|_| heartbeat(&mut network, 1));
     network
-}
-
-/// Checks that a test in another file still exists.
-fn is_tested_in(file: &str, name: &str) {
-    let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join(file);
-    let text = std::fs::read_to_string(path).expect("the file is there");
-    let place = text.find(&format!("fn {name}(")).expect("the test is there");
-    assert!(text[..place].trim_end().ends_with("#[test]"), "{name} is run");
 }
 
 /// In etcd, pre-votes from a node with a lower term were ignored, and so were its answers, so no
@@ -193,7 +186,7 @@ fn etcd_13913_heartbeats_do_not_wait_for_a_snapshot() {
         let news = network.sent(1).split_off(before);
         for to in [2, 3] {
             let to_it: Vec<_> = news.iter().filter(|message| message.to == to).collect();
-            assert!(matches!(to_it[..], [Message { body: Body::Heartbeat { .. }, .. }]));
+            assert_matches!(to_it[..], [Message { body: Body::Heartbeat { .. }, .. }]);
         }
     }
 
@@ -356,7 +349,7 @@ fn openraft_511_an_append_from_before_the_base_erases_nothing() {
     receive(&mut network, 1, 2, 1, Body::Append { base, entries: Vec::new(), commit: 0 });
     assert_eq!(network.machines[&2].core().last().index, 4, "the old append has erased nothing");
     let answer = network.sent(2).pop().map(|message| message.body);
-    assert!(matches!(answer, Some(Body::AppendAccepted { .. })), "{answer:?}");
+    assert_matches!(answer, Some(Body::AppendAccepted { .. }));
 }
 
 /// In hashicorp/raft, a removed node deposed one leader after another, whether or not it knew of
@@ -443,9 +436,6 @@ fn consul_866_what_a_snapshot_covers_leaves_the_disk() {
         network.settle();
         assert_eq!(network.machines[&1].disk.log.len(), 2, "only the tail of two entries stays");
     }
-
-    let name = "a_compacted_log_keeps_what_follows_and_the_vote_and_loses_its_old_segments";
-    is_tested_in("src/wal/compaction_tests.rs", name);
 }
 
 /// In YugabyteDB, an append without entries was acknowledged immediately, although earlier entries
@@ -468,10 +458,4 @@ fn yugabyte_32875_an_empty_append_acknowledges_nothing_before_it_is_durable() {
     network.sync(2);
     let last_answer = network.sent(2).pop().map(|message| message.body);
     assert_eq!(last_answer, Some(Body::AppendAccepted { matched: 1 }));
-}
-
-/// In CockroachDB, after a failed sync, the node called sync again and trusted its success.
-#[test]
-fn cockroach_37102_a_failed_sync_is_final() {
-    is_tested_in("src/wal/tests.rs", "an_error_of_sync_stays");
 }

@@ -13,7 +13,7 @@ pub(super) fn address(text: &str) -> Result<SocketAddr, String> {
 
 /// Parses the number of a node. Runs and their reports call node 2 `n2`, so that is accepted too.
 pub(super) fn node_number(text: &str) -> Result<u64, String> {
-    let digits = text.strip_prefix('n').unwrap_or(text);
+    let digits = text.trim_prefix('n');
     digits.parse().map_err(|_| format!("`{text}` is not the number of a node, such as `2` or `n2`"))
 }
 

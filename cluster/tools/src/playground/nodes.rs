@@ -5,7 +5,7 @@ use super::words::Fault;
 use deploy::Deployment;
 use deploy::supervisor::Supervisor;
 use engine::observer::Observer;
-use engine::{Options, live_view};
+use engine::{RunOptions, live_view};
 use faults::{Heal, Link, NetworkPlan};
 use history::{Header, Nanos, NodeId};
 use nix::fcntl::OFlag;
@@ -183,7 +183,7 @@ fn deploy() -> Result<Deployment, Failure> {
     let folder = RunFolder::at(&root);
     let clock = RunClock::start();
     let settings =
-        engine::start_settings(&plan, &folder, &nodes, &Options::default(), clock.clone())?;
+        engine::start_settings(&plan, &folder, &nodes, &RunOptions::default(), clock.clone())?;
     let now = Arc::new(move || Nanos(clock.elapsed().as_nanos() as u64));
     Deployment::start(supervisor, settings, now, &drop)
 }

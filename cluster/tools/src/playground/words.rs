@@ -70,7 +70,7 @@ fn target(word: &str) -> Result<Target, Failure> {
     if matches!(word, "leader" | "l") {
         return Ok(Target::Leader);
     }
-    match word.strip_prefix('n').unwrap_or(word).parse() {
+    match word.trim_prefix('n').parse() {
         Ok(number @ 1..=super::NODES) => Ok(Target::Node(NodeId(number))),
         _ => Err(Failure::usage(format!("there is no node `{word}`"))
             .hint("name `n1`, `n2`, `n3` or `leader`")),

@@ -25,7 +25,7 @@ pub(crate) fn render(
 
     let bug = document.coverage.marks.keys().next().map(String::as_str);
     let workload = summary::subject("simulated", bug);
-    let context = summary::Context { workload, ..summary::Context::default() };
+    let context = summary::SummaryContext { workload, ..summary::SummaryContext::default() };
 
     let mut lines = summary::findings(&document, style);
     let has_scrolled = lines.join("\n").lines().count() > SCREEN_LINES;

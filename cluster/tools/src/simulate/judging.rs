@@ -14,7 +14,7 @@ use history::History;
 use records::event::Event;
 use records::values::exit::Failure;
 use records::values::text::thousands;
-use reference::simulate::{Episode, Layers, ShrunkEpisode, Simulation};
+use reference::simulate::{Episode, Layers, ShrunkEpisode, StoreSimulation};
 use report::terminal::progress::{Progress, busy};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -41,7 +41,7 @@ const REQUIRED_WITH_SHARDS: [&str; 5] =
 
 /// Runs and judges the episodes until one fails. Returns the verdict, and the failed episode after shrinking.
 pub(crate) fn run(
-    simulation: &Simulation,
+    simulation: &StoreSimulation,
     layers: Layers,
     is_quiet: bool,
 ) -> Result<(VerdictDocument, Option<ShrunkEpisode>), Failure> {
@@ -181,7 +181,7 @@ impl Totals {
     }
 
     /// Counts the share of the `planned` episodes, because `--seconds` leaves out the recovery at the end of each.
-    fn progress(&self, simulation: &Simulation, planned: usize) -> Event {
+    fn progress(&self, simulation: &StoreSimulation, planned: usize) -> Event {
         let total = Duration::from_secs(simulation.seconds);
         let clusters = self.judged_histories;
         let simulated = total.mul_f64(clusters as f64 / planned.max(1) as f64);
@@ -194,7 +194,7 @@ impl Totals {
     }
 
     /// Returns the verdict over all episodes, and the shrunk episode if there is one.
-    fn document(self, simulation: &Simulation) -> (VerdictDocument, Option<ShrunkEpisode>) {
+    fn document(self, simulation: &StoreSimulation) -> (VerdictDocument, Option<ShrunkEpisode>) {
         let linearizable = self.linearizable_check();
         let promises = self.promises_check();
         let coverage = self.coverage();
@@ -301,8 +301,8 @@ mod tests {
     use records::values::exit::Exit;
     use std::sync::atomic::Ordering;
 
-    fn simulation() -> Simulation {
-        Simulation { seed: 1, nodes: 3, seconds: 60, bug: None }
+    fn simulation() -> StoreSimulation {
+        StoreSimulation { seed: 1, nodes: 3, seconds: 60, bug: None }
     }
 
     fn document_of(mut sum: Totals) -> VerdictDocument {
@@ -329,7 +329,7 @@ mod tests {
 
     #[test]
     fn the_progress_ends_at_the_given_seconds() {
-        let simulation = Simulation { seconds: 62, ..simulation() };
+        let simulation = StoreSimulation { seconds: 62, ..simulation() };
         let episodes = simulation.episodes_with(Layers::default()).unwrap();
         let planned = episodes.size_hint().0;
         let mut sum = Totals::default();

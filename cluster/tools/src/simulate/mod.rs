@@ -5,7 +5,7 @@ mod judging;
 
 use records::values::exit::{Exit, Failure};
 use records::values::seed::Seed;
-use reference::simulate::{Layers, Simulation};
+use reference::simulate::{Layers, StoreSimulation};
 use report::commands::cli::OutputArgs;
 use report::terminal::style::Style;
 use report::terminal::{self, summary};
@@ -43,7 +43,7 @@ pub struct SimulateArgs {
 /// When an argument is out of range, or when the result cannot be printed.
 pub fn execute(args: &SimulateArgs) -> Result<Exit, Failure> {
     let layers = Layers { relays: args.relays, shards: args.shards };
-    let simulation = Simulation {
+    let simulation = StoreSimulation {
         seed: args.seed.0,
         nodes: args.nodes,
         seconds: args.seconds,
@@ -65,8 +65,8 @@ pub fn execute(args: &SimulateArgs) -> Result<Exit, Failure> {
 }
 
 /// Returns the command that repeats a simulation.
-fn repeat_command(simulation: &Simulation, layers: Layers) -> String {
-    let Simulation { seed, nodes, seconds, bug } = simulation;
+fn repeat_command(simulation: &StoreSimulation, layers: Layers) -> String {
+    let StoreSimulation { seed, nodes, seconds, bug } = simulation;
     let mut command = format!("harness simulate --seed {seed} --nodes {nodes} --seconds {seconds}");
     if let Some(relays) = layers.relays {
         command += &format!(" --relays {relays}");

@@ -292,5 +292,5 @@ fn create_like(folder: &Path, model: &Path) -> io::Result<()> {
 }
 
 fn below(root: &Path, path: &Path) -> PathBuf {
-    root.join(path.strip_prefix("/").unwrap_or(path))
+    root.join(path.trim_prefix("/"))
 }

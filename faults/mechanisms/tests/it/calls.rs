@@ -5,7 +5,7 @@ use crate::echo::{Caller, Echo, LINK};
 use crate::lab::{QUIET, soon};
 use faults::disk::WatchCommand;
 use faults::message::calls::{
-    AnswerFields, AppendFields, CallEvent, EntryFields, Exchange, Integer, IntegerField,
+    AnswerFields, AnswerPairing, AppendFields, CallEvent, EntryFields, Integer, IntegerField,
     MethodRole, Position, RaftLayout, RaftReading, RaftRequest, SignField, SignValues, VoteFields,
     forgetting_nodes,
 };
@@ -14,6 +14,7 @@ use faults::{Link, Moment};
 use history::{Nanos, NodeId};
 use mechanisms::message::Relays;
 use mechanisms::message::calls::CallWatch;
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -25,9 +26,9 @@ const MESSAGE: &[u8] = b"\x08\x07\x10\x01\x1d\x05\0\0\0\x20\x01";
 /// An entry of term 7.
 const ENTRY: &[u8] = b"\x32\x02\x08\x07";
 
-const VOTE: MethodRole = MethodRole::Vote(Exchange::Unary);
-const APPEND: MethodRole = MethodRole::Append(Exchange::Unary);
-const STREAM: MethodRole = MethodRole::Append(Exchange::Stream);
+const VOTE: MethodRole = MethodRole::Vote(AnswerPairing::Unary);
+const APPEND: MethodRole = MethodRole::Append(AnswerPairing::Unary);
+const STREAM: MethodRole = MethodRole::Append(AnswerPairing::Stream);
 
 /// Returns a layout in which all methods of the target have this role.
 fn layout(role: MethodRole) -> RaftLayout {
@@ -196,7 +197,7 @@ async fn an_answer_that_a_rule_drops_is_marked() {
     watched.relays.begin(1, [LINK].into(), rule, 1);
     let _call = watched.call(LINK, MESSAGE.to_vec()).await;
     let events = watched.await_events(2).await;
-    assert!(matches!(events[1], CallEvent::Answer { answer, .. } if answer.is_withheld));
+    assert_matches!(events[1], CallEvent::Answer { answer, .. } if answer.is_withheld);
 }
 
 #[tokio::test]
@@ -313,7 +314,10 @@ async fn the_first_sign_of_new_voters_is_recorded_before_its_append() {
 #[tokio::test]
 async fn each_kind_of_method_records_only_what_is_sure() {
     for (role, expected) in [
-        (MethodRole::Append(Exchange::RequestsOnly), &["request 5", "request 6", "Unread"][..]),
+        (
+            MethodRole::Append(AnswerPairing::RequestsOnly),
+            &["request 5", "request 6", "Unread"][..],
+        ),
         (MethodRole::Unreadable, &["Unread"]),
         (MethodRole::Reconfiguration, &["n1 called `count`", "other", "other"]),
     ] {
@@ -363,7 +367,7 @@ async fn no_answer_is_matched_after_a_stream_has_lost_a_request() {
 
 #[tokio::test]
 async fn the_votes_of_a_stream_are_read_between_its_pre_votes_and_never_held() {
-    let watched = Watched::start(Some(layout(MethodRole::Vote(Exchange::Stream)))).await;
+    let watched = Watched::start(Some(layout(MethodRole::Vote(AnswerPairing::Stream)))).await;
     watched.relays.hold_votes(1, [LINK].into());
     let (sender, mut answers) = watched.caller(LINK).await.stream().await;
     for message in [b"\x28\x01", MESSAGE] {

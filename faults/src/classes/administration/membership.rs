@@ -12,7 +12,7 @@ use crate::class_name;
 use crate::entry::Entry;
 use crate::environment::{Administration, Members, ObservedProcess, ProcessState};
 use crate::error::{EnvironmentError, TryFuture};
-use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault, Load};
+use crate::fault::{Budget, Capability, Class, Draft, Fault, FaultContext, FaultEvidence, Load};
 use crate::random::Random;
 use crate::target::Target;
 use serde::Deserialize;
@@ -73,7 +73,7 @@ impl Fault for Membership {
         Ok(())
     }
 
-    fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
+    fn inject<'a>(&'a self, context: &'a FaultContext<'a>) -> TryFuture<'a, Value> {
         Box::pin(async move {
             let administration = administration(context)?;
             may_leave(context, administration)?;
@@ -83,7 +83,11 @@ impl Fault for Membership {
 
     /// Kills the removed nodes: at once, or at the end of the fault if they are to linger. Records
     /// their ended processes in `seen`.
-    fn sustain<'a>(&'a self, context: &'a Context<'a>, seen: &'a mut Value) -> TryFuture<'a, ()> {
+    fn sustain<'a>(
+        &'a self,
+        context: &'a FaultContext<'a>,
+        seen: &'a mut Value,
+    ) -> TryFuture<'a, ()> {
         Box::pin(async move {
             let MembershipOptions { lingers, .. } = context.options_or_default()?;
             let before_kill = if lingers { context.entry.duration } else { Duration::ZERO };
@@ -103,18 +107,22 @@ impl Fault for Membership {
 
     /// Replaces each removed node by a new one, and admits that as a voter. `seen` is what the
     /// injection returned, or null if it failed.
-    fn heal<'a>(&'a self, context: &'a Context<'a>, seen: &'a Value) -> TryFuture<'a, Evidence> {
+    fn heal<'a>(
+        &'a self,
+        context: &'a FaultContext<'a>,
+        seen: &'a Value,
+    ) -> TryFuture<'a, FaultEvidence> {
         Box::pin(async move {
             let Ok(administration) = administration(context) else {
                 let reason = "there was no node to remove".to_owned();
-                return Ok(Evidence { effective: false, reason, evidence: Value::Null });
+                return Ok(FaultEvidence { effective: false, reason, evidence: Value::Null });
             };
 
             if seen.is_null() {
                 // If a node cannot be replaced, the injection did not remove it. Another attempt
                 // would fail too.
                 if let Err(EnvironmentError(reason)) = may_leave(context, administration) {
-                    return Ok(Evidence { effective: false, reason, evidence: Value::Null });
+                    return Ok(FaultEvidence { effective: false, reason, evidence: Value::Null });
                 }
                 // The injection failed, so it is unknown whether the nodes were removed.
                 administration.remove_all(context.nodes).await?;
@@ -136,14 +144,16 @@ impl Fault for Membership {
 }
 
 /// Returns the administration of the cluster, if the fault has a node to remove.
-fn administration<'a>(context: &Context<'a>) -> Result<&'a dyn Administration, EnvironmentError> {
+fn administration<'a>(
+    context: &FaultContext<'a>,
+) -> Result<&'a dyn Administration, EnvironmentError> {
     context.require_nodes()?;
     context.administration()
 }
 
 /// Adds the new nodes as learners and waits, if the options ask for that.
 async fn keep_as_learners(
-    context: &Context<'_>,
+    context: &FaultContext<'_>,
     administration: &dyn Administration,
 ) -> Result<(), EnvironmentError> {
     let MembershipOptions { learner_ms, .. } = context.options_or_default()?;
@@ -157,7 +167,7 @@ async fn keep_as_learners(
 }
 
 fn may_leave(
-    context: &Context<'_>,
+    context: &FaultContext<'_>,
     administration: &dyn Administration,
 ) -> Result<(), EnvironmentError> {
     context.nodes.iter().try_for_each(|node| administration.may_leave(*node))
@@ -165,14 +175,14 @@ fn may_leave(
 
 /// Checks that each node left the voters and ended, and that its successor votes. `seen` is what
 /// the injection returned, and `replaced` are the new processes.
-fn prove(seen: &Value, replaced: &[ObservedProcess], after_admission: &Members) -> Evidence {
+fn prove(seen: &Value, replaced: &[ObservedProcess], after_admission: &Members) -> FaultEvidence {
     let after_removal: Members = parse(seen, "without").unwrap_or_default();
     let gone: Vec<ObservedProcess> = parse(seen, "gone").unwrap_or_default();
     let reasons: Result<Vec<String>, String> = replaced
         .iter()
         .map(|new| prove_replacement(new, &gone, &after_removal, after_admission))
         .collect();
-    Evidence {
+    FaultEvidence {
         effective: reasons.is_ok(),
         reason: reasons.map_or_else(|why| why, |all| all.join("; ")),
         evidence: json!({
@@ -225,7 +235,9 @@ mod tests {
     use serde_json::{Value, json};
 
     fn members(index: u64, voters: &[(u16, u32)]) -> Members {
-        let voters = voters.iter().map(|(node, life)| Member { node: NodeId(*node), life: *life });
+        let voters = voters
+            .iter()
+            .map(|(node, incarnation)| Member { node: NodeId(*node), incarnation: *incarnation });
         Members { index, voters: voters.collect(), learners: Vec::new() }
     }
 

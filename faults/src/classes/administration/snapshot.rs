@@ -8,7 +8,7 @@ use crate::class_name;
 use crate::entry::Entry;
 use crate::environment::SnapshotTaken;
 use crate::error::TryFuture;
-use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault, Load};
+use crate::fault::{Budget, Capability, Class, Draft, Fault, FaultContext, FaultEvidence, Load};
 use crate::join::run_all;
 use crate::random::Random;
 use crate::target::Target;
@@ -48,7 +48,7 @@ impl Fault for Snapshot {
         Load::Nodes(0)
     }
 
-    fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
+    fn inject<'a>(&'a self, context: &'a FaultContext<'a>) -> TryFuture<'a, Value> {
         Box::pin(async move {
             let administration = context.administration()?;
             // Ask all nodes concurrently, because another fault may make one of them slow or fail.
@@ -62,12 +62,16 @@ impl Fault for Snapshot {
         })
     }
 
-    fn heal<'a>(&'a self, _context: &'a Context<'a>, seen: &'a Value) -> TryFuture<'a, Evidence> {
+    fn heal<'a>(
+        &'a self,
+        _context: &'a FaultContext<'a>,
+        seen: &'a Value,
+    ) -> TryFuture<'a, FaultEvidence> {
         Box::pin(async move { Ok(prove(seen)) })
     }
 }
 
-fn prove(seen: &Value) -> Evidence {
+fn prove(seen: &Value) -> FaultEvidence {
     let taken = Vec::<SnapshotTaken>::deserialize(seen).unwrap_or_default();
     let grew: Vec<String> = taken
         .iter()
@@ -79,7 +83,7 @@ fn prove(seen: &Value) -> Evidence {
     } else {
         format!("the snapshot of {}", grew.join(", of "))
     };
-    Evidence { effective: !grew.is_empty(), reason, evidence: json!({ "taken": taken }) }
+    FaultEvidence { effective: !grew.is_empty(), reason, evidence: json!({ "taken": taken }) }
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use crate::class_name;
 use crate::entry::Entry;
 use crate::environment::Handover;
 use crate::error::TryFuture;
-use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault, Load};
+use crate::fault::{Budget, Capability, Class, Draft, Fault, FaultContext, FaultEvidence, Load};
 use crate::random::Random;
 use crate::target::Target;
 use serde::Deserialize;
@@ -56,7 +56,7 @@ impl Fault for Transfer {
         Ok(())
     }
 
-    fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
+    fn inject<'a>(&'a self, context: &'a FaultContext<'a>) -> TryFuture<'a, Value> {
         Box::pin(async move {
             context.require_nodes()?;
             Ok(json!(context.administration()?.transfer(context.nodes[0]).await?))
@@ -65,7 +65,11 @@ impl Fault for Transfer {
 
     /// Undoes nothing. Only checks that the handover in `seen` made the chosen node the leader of a
     /// later term.
-    fn heal<'a>(&'a self, context: &'a Context<'a>, seen: &'a Value) -> TryFuture<'a, Evidence> {
+    fn heal<'a>(
+        &'a self,
+        context: &'a FaultContext<'a>,
+        seen: &'a Value,
+    ) -> TryFuture<'a, FaultEvidence> {
         Box::pin(async move {
             let (effective, reason) = match Handover::deserialize(seen) {
                 Err(_) => (false, "leadership was not handed over".to_owned()),
@@ -80,7 +84,7 @@ impl Fault for Transfer {
                     (true, format!("{from} led term {from_term}, then {to} led term {to_term}"))
                 }
             };
-            Ok(Evidence { effective, reason, evidence: seen.clone() })
+            Ok(FaultEvidence { effective, reason, evidence: seen.clone() })
         })
     }
 }

@@ -10,7 +10,7 @@ use crate::class_name;
 use crate::classes::disks::{disks, first_not_running, kill_all};
 use crate::entry::Entry;
 use crate::error::{EnvironmentError, TryFuture};
-use crate::fault::{Budget, Capability, Claim, Class, Context, Draft, Evidence, Fault};
+use crate::fault::{Budget, Capability, Claim, Class, Draft, Fault, FaultContext, FaultEvidence};
 use crate::random::Random;
 use crate::target::Target;
 use serde_json::{Value, json};
@@ -58,15 +58,15 @@ macro_rules! damage_class {
                 Err(format!("{hit} of {nodes} nodes would be damaged at once, at most {most} may"))
             }
 
-            fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
+            fn inject<'a>(&'a self, context: &'a FaultContext<'a>) -> TryFuture<'a, Value> {
                 Box::pin(inject(context, $damage))
             }
 
             fn heal<'a>(
                 &'a self,
-                context: &'a Context<'a>,
+                context: &'a FaultContext<'a>,
                 seen: &'a Value,
-            ) -> TryFuture<'a, Evidence> {
+            ) -> TryFuture<'a, FaultEvidence> {
                 Box::pin(heal(context, $damage, seen))
             }
         }
@@ -103,7 +103,7 @@ enum Damage {
 
 /// Kills each node, damages one of its files, and tries to restart it. Returns a list of the
 /// damaged nodes, each with the place of the damage and the reason if it refused to start.
-async fn inject(context: &Context<'_>, damage: Damage) -> Result<Value, EnvironmentError> {
+async fn inject(context: &FaultContext<'_>, damage: Damage) -> Result<Value, EnvironmentError> {
     let mut hits = Vec::new();
     for &node in context.nodes {
         context.environment.processes.kill(node).await?;
@@ -128,10 +128,10 @@ async fn inject(context: &Context<'_>, damage: Damage) -> Result<Value, Environm
 /// Kills the nodes, undoes the damage of either kind, and restarts them. `seen` is the list from
 /// [`inject`]. The fault is effective if a file was damaged and all nodes run again.
 async fn heal(
-    context: &Context<'_>,
+    context: &FaultContext<'_>,
     damage: Damage,
     seen: &Value,
-) -> Result<Evidence, EnvironmentError> {
+) -> Result<FaultEvidence, EnvironmentError> {
     let hits = seen.as_array().map_or(&[][..], Vec::as_slice);
     kill_all(context).await;
     let mut turned_back = Vec::new();
@@ -155,5 +155,5 @@ async fn heal(
     };
 
     let evidence = json!({ "hits": hits, "turned_back": turned_back, "restarted": restarted });
-    Ok(Evidence { effective, reason, evidence })
+    Ok(FaultEvidence { effective, reason, evidence })
 }

@@ -18,7 +18,9 @@ use crate::classes::disks::{
 use crate::disk::DiskCommand;
 use crate::entry::Entry;
 use crate::error::TryFuture;
-use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault, draw_target};
+use crate::fault::{
+    Budget, Capability, Class, Draft, Fault, FaultContext, FaultEvidence, draw_target,
+};
 use crate::random::Random;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -74,7 +76,7 @@ impl Fault for DiskError {
         entry.options_or_default::<DiskErrorOptions>().map(drop)
     }
 
-    fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
+    fn inject<'a>(&'a self, context: &'a FaultContext<'a>) -> TryFuture<'a, Value> {
         Box::pin(async move {
             let DiskErrorOptions { syncs, .. } = context.options_or_default()?;
             let command = match syncs {
@@ -86,7 +88,11 @@ impl Fault for DiskError {
         })
     }
 
-    fn heal<'a>(&'a self, context: &'a Context<'a>, seen: &'a Value) -> TryFuture<'a, Evidence> {
+    fn heal<'a>(
+        &'a self,
+        context: &'a FaultContext<'a>,
+        seen: &'a Value,
+    ) -> TryFuture<'a, FaultEvidence> {
         Box::pin(async move {
             let after = heal_all(context).await?;
             let killed = kill_all(context).await;

@@ -16,7 +16,7 @@ use crate::classes::disks::{
 use crate::disk::DiskCommand;
 use crate::entry::Entry;
 use crate::error::TryFuture;
-use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault, Load};
+use crate::fault::{Budget, Capability, Class, Draft, Fault, FaultContext, FaultEvidence, Load};
 use crate::random::Random;
 use crate::target::Target;
 use serde::{Deserialize, Serialize};
@@ -76,11 +76,15 @@ impl Fault for DiskFull {
         check_crash_budget(entry.target, nodes, budget)
     }
 
-    fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
+    fn inject<'a>(&'a self, context: &'a FaultContext<'a>) -> TryFuture<'a, Value> {
         Box::pin(async move { Ok(json!(command_all(context, DiskCommand::Fill).await?)) })
     }
 
-    fn heal<'a>(&'a self, context: &'a Context<'a>, seen: &'a Value) -> TryFuture<'a, Evidence> {
+    fn heal<'a>(
+        &'a self,
+        context: &'a FaultContext<'a>,
+        seen: &'a Value,
+    ) -> TryFuture<'a, FaultEvidence> {
         Box::pin(async move {
             let DiskFullOptions { restart } = context.options()?;
             let killed = if restart { kill_all(context).await } else { Vec::new() };

@@ -11,7 +11,9 @@ use crate::classes::disks::{command_all, disks, heal_all, prove_by_counter};
 use crate::disk::{DiskCommand, OperationKind, WatchCommand};
 use crate::entry::Entry;
 use crate::error::TryFuture;
-use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault, draw_target};
+use crate::fault::{
+    Budget, Capability, Class, Draft, Fault, FaultContext, FaultEvidence, draw_target,
+};
 use crate::random::Random;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -51,7 +53,7 @@ impl Fault for DiskHang {
         entry.options_or_default::<DiskHangOptions>().map(drop)
     }
 
-    fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
+    fn inject<'a>(&'a self, context: &'a FaultContext<'a>) -> TryFuture<'a, Value> {
         Box::pin(async move {
             let DiskHangOptions { only: Some(kind) } = context.options_or_default()? else {
                 return Ok(json!(command_all(context, DiskCommand::Hang).await?));
@@ -65,7 +67,11 @@ impl Fault for DiskHang {
         })
     }
 
-    fn heal<'a>(&'a self, context: &'a Context<'a>, seen: &'a Value) -> TryFuture<'a, Evidence> {
+    fn heal<'a>(
+        &'a self,
+        context: &'a FaultContext<'a>,
+        seen: &'a Value,
+    ) -> TryFuture<'a, FaultEvidence> {
         Box::pin(async move {
             let after = heal_all(context).await?;
             // The receipt's reason if the counter has grown, and if it has not.

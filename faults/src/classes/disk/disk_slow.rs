@@ -8,7 +8,9 @@ use crate::classes::disks::{command_all, heal_all, prove_by_counter};
 use crate::disk::DiskCommand;
 use crate::entry::Entry;
 use crate::error::TryFuture;
-use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault, draw_target};
+use crate::fault::{
+    Budget, Capability, Class, Draft, Fault, FaultContext, FaultEvidence, draw_target,
+};
 use crate::random::Random;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -56,14 +58,18 @@ impl Fault for DiskSlow {
         Err(format!("a sync may take 1 to {MAX_SYNC_DELAY_MS} ms longer, not {ms}"))
     }
 
-    fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
+    fn inject<'a>(&'a self, context: &'a FaultContext<'a>) -> TryFuture<'a, Value> {
         Box::pin(async move {
             let DiskSlowOptions { ms } = context.options()?;
             Ok(json!(command_all(context, DiskCommand::Slow { ms }).await?))
         })
     }
 
-    fn heal<'a>(&'a self, context: &'a Context<'a>, seen: &'a Value) -> TryFuture<'a, Evidence> {
+    fn heal<'a>(
+        &'a self,
+        context: &'a FaultContext<'a>,
+        seen: &'a Value,
+    ) -> TryFuture<'a, FaultEvidence> {
         Box::pin(async move {
             let after = heal_all(context).await?;
             let words = ("syncs were slow", "nothing was synced while the disk was slow");

@@ -18,7 +18,8 @@ use crate::entry::Entry;
 use crate::environment::{ObservedProcess, PowerEffect, PowerStep, ProcessState, Receipt};
 use crate::error::{EnvironmentError, TryFuture};
 use crate::fault::{
-    Budget, Capability, Claim, Class, Context, Draft, Evidence, Fault, Load, may_lose_several,
+    Budget, Capability, Claim, Class, Draft, Fault, FaultContext, FaultEvidence, Load,
+    may_lose_several,
 };
 use crate::join::run_all;
 use crate::moments::{Aim, Moment};
@@ -88,7 +89,7 @@ impl SeenAtPowerLoss {
     /// Carries out a step on all machines at the same time, continuing past errors.
     async fn switch_power(
         &mut self,
-        context: &Context<'_>,
+        context: &FaultContext<'_>,
         step: PowerStep,
     ) -> Result<(), EnvironmentError> {
         let network = context.environment.network;
@@ -103,7 +104,7 @@ impl SeenAtPowerLoss {
     }
 
     /// Notes in the evidence which effects of a real power loss were not simulated on every machine.
-    fn admit_gaps(&self, mut found: Evidence) -> Evidence {
+    fn admit_gaps(&self, mut found: FaultEvidence) -> FaultEvidence {
         let is_missing = |effect| self.effects.values().any(|had| !had.contains(&effect));
         let (missing, names): (Vec<_>, Vec<_>) =
             PowerEffect::ALL.into_iter().filter(|(effect, _)| is_missing(*effect)).unzip();
@@ -233,7 +234,7 @@ impl Fault for PowerLoss {
         check_crash_budget(entry.target, nodes, budget)
     }
 
-    fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
+    fn inject<'a>(&'a self, context: &'a FaultContext<'a>) -> TryFuture<'a, Value> {
         Box::pin(async move {
             let PowerLossOptions { slow_ms, torn, after_rename_ms, .. } =
                 context.options_or_default()?;
@@ -278,7 +279,11 @@ impl Fault for PowerLoss {
         })
     }
 
-    fn heal<'a>(&'a self, context: &'a Context<'a>, seen: &'a Value) -> TryFuture<'a, Evidence> {
+    fn heal<'a>(
+        &'a self,
+        context: &'a FaultContext<'a>,
+        seen: &'a Value,
+    ) -> TryFuture<'a, FaultEvidence> {
         Box::pin(async move {
             // If the injection failed half-way, a disk may still hang.
             let healed = heal_all(context).await;
@@ -291,7 +296,11 @@ impl Fault for PowerLoss {
     }
 
     /// A node may be unable to start just because of the data that it has lost.
-    fn evidence_without_heal(&self, context: &Context<'_>, seen: &Value) -> Option<Evidence> {
+    fn evidence_without_heal(
+        &self,
+        context: &FaultContext<'_>,
+        seen: &Value,
+    ) -> Option<FaultEvidence> {
         let seen = SeenAtPowerLoss::deserialize(seen).ok()?;
         Some(prove(context, &seen, None))
     }
@@ -307,7 +316,7 @@ fn slow_time(slow_ms: u64, seed: u64) -> Duration {
 /// Sets a crash point on every disk, and waits until all have stopped there or `limit` has passed. Returns the
 /// nodes that reached a crash point.
 async fn await_crash_points(
-    context: &Context<'_>,
+    context: &FaultContext<'_>,
     limit: Duration,
 ) -> Result<Vec<NodeId>, EnvironmentError> {
     let disks = disks(context)?;
@@ -341,10 +350,10 @@ async fn await_crash_points(
 /// The fault is effective if all processes died, each disk reads back what should have survived,
 /// something was lost or the fault aimed at a disk operation, and all nodes run again if they were `restarted`.
 fn prove(
-    context: &Context<'_>,
+    context: &FaultContext<'_>,
     seen: &SeenAtPowerLoss,
     restarted: Option<&[ObservedProcess]>,
-) -> Evidence {
+) -> FaultEvidence {
     let total = total_lost(seen);
     let alive = seen.killed.iter().find(|process| process.state != ProcessState::Gone);
     let mismatched_disk = seen.lost.iter().find(|reply| {
@@ -368,7 +377,7 @@ fn prove(
     };
 
     let evidence = json!({ "killed": seen.killed, "lost": seen.lost, "all_synced": is_all_synced, "files": seen.files, "names": seen.names, "crash_points": seen.crash_points, "restarted": restarted.unwrap_or_default() });
-    Evidence { effective, reason, evidence }
+    FaultEvidence { effective, reason, evidence }
 }
 
 /// Returns the reason of an effective power loss: the totals, and the files that lost data or their names.

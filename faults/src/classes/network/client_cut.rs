@@ -12,7 +12,9 @@ use crate::classes::traffic::{self, TrafficDelta, TrafficDirection};
 use crate::entry::Entry;
 use crate::environment::Environment;
 use crate::error::{EnvironmentError, TryFuture};
-use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault, Load, NodeKind};
+use crate::fault::{
+    Budget, Capability, Class, Draft, Fault, FaultContext, FaultEvidence, Load, NodeKind,
+};
 use crate::network::link::{ClientConnection, ClientRule, Heal, LinkRule, NetworkPlan};
 use crate::random::Random;
 use crate::target::Target;
@@ -155,7 +157,7 @@ impl Fault for ClientCut {
         unused(nodes, &environment.network.client_connections())
     }
 
-    fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
+    fn inject<'a>(&'a self, context: &'a FaultContext<'a>) -> TryFuture<'a, Value> {
         Box::pin(async move {
             let how: ClientCutOptions = context.options_or_default()?;
             let network = context.environment.network;
@@ -183,7 +185,11 @@ impl Fault for ClientCut {
         })
     }
 
-    fn heal<'a>(&'a self, context: &'a Context<'a>, seen: &'a Value) -> TryFuture<'a, Evidence> {
+    fn heal<'a>(
+        &'a self,
+        context: &'a FaultContext<'a>,
+        seen: &'a Value,
+    ) -> TryFuture<'a, FaultEvidence> {
         Box::pin(async move {
             let how: ClientCutOptions = context.entry.options_or_default().unwrap_or_default();
             let seen = SeenAtInjection::deserialize(seen).unwrap_or_default();
@@ -242,7 +248,7 @@ fn connection_bytes(open: &[ClientConnection], ids: &[u64]) -> Vec<ConnectionByt
 }
 
 /// Proves a cut of all clients: they tried, and neither bytes nor the end of a stream passed.
-fn prove_all(deltas: &[TrafficDelta]) -> Evidence {
+fn prove_all(deltas: &[TrafficDelta]) -> FaultEvidence {
     let leaked = traffic::total(deltas, |counters| counters.forwarded_bytes + counters.ends);
     let tried = traffic::total(deltas, |counters| {
         counters.read_bytes + counters.waiting_bytes + counters.dialled + counters.hung
@@ -256,7 +262,7 @@ fn prove_all(deltas: &[TrafficDelta]) -> Evidence {
     } else {
         (true, "nothing passed between clients and a node, although clients tried".to_owned())
     };
-    Evidence { effective, reason, evidence: json!({ "wires": deltas }) }
+    FaultEvidence { effective, reason, evidence: json!({ "wires": deltas }) }
 }
 
 /// Proves a cut of single connections: bytes waited, and none passed in a held direction. `before`
@@ -266,7 +272,7 @@ fn prove_one(
     deltas: &[TrafficDelta],
     before: &[ConnectionBytes],
     after: &[ConnectionBytes],
-) -> Evidence {
+) -> FaultEvidence {
     let held = traffic::total(deltas, |counters| counters.held_bytes);
     let passed_nothing = |earlier: &ConnectionBytes| {
         let Some(later) = after.iter().find(|other| other.id == earlier.id) else { return false };
@@ -288,7 +294,7 @@ fn prove_one(
     };
 
     let evidence = json!({ "wires": deltas, "before": before, "after": after });
-    Evidence { effective, reason, evidence }
+    FaultEvidence { effective, reason, evidence }
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use crate::class_name;
 use crate::classes::traffic::{self, TrafficDelta};
 use crate::entry::Entry;
 use crate::error::TryFuture;
-use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault, Load};
+use crate::fault::{Budget, Capability, Class, Draft, Fault, FaultContext, FaultEvidence, Load};
 use crate::network::link::{Heal, Link, LinkRule};
 use crate::network::pace::FlapPeriod;
 use crate::network::shape::PartitionShape;
@@ -92,7 +92,7 @@ impl Fault for Flap {
         shape.links(nodes, chosen, &mut random).into_iter().collect()
     }
 
-    fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
+    fn inject<'a>(&'a self, context: &'a FaultContext<'a>) -> TryFuture<'a, Value> {
         Box::pin(async move {
             let how: FlapOptions = context.options_or_default()?;
             let ms = Duration::from_millis;
@@ -103,12 +103,16 @@ impl Fault for Flap {
         })
     }
 
-    fn heal<'a>(&'a self, context: &'a Context<'a>, seen: &'a Value) -> TryFuture<'a, Evidence> {
+    fn heal<'a>(
+        &'a self,
+        context: &'a FaultContext<'a>,
+        seen: &'a Value,
+    ) -> TryFuture<'a, FaultEvidence> {
         Box::pin(async move { Ok(prove(&traffic::end_plan(context, seen).await?)) })
     }
 }
 
-fn prove(deltas: &[TrafficDelta]) -> Evidence {
+fn prove(deltas: &[TrafficDelta]) -> FaultEvidence {
     // The counters at the start were read before the first hold, so every hold is counted.
     let fewest_holds = deltas.iter().map(|delta| delta.counters.flaps).min().unwrap_or(0);
     let leaked = traffic::total(deltas, |counters| counters.leaked_bytes);
@@ -133,7 +137,7 @@ fn prove(deltas: &[TrafficDelta]) -> Evidence {
             ),
         )
     };
-    Evidence { effective, reason, evidence }
+    FaultEvidence { effective, reason, evidence }
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use crate::class_name;
 use crate::classes::traffic::links_touching;
 use crate::entry::Entry;
 use crate::error::{EnvironmentError, TryFuture};
-use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault, Load};
+use crate::fault::{Budget, Capability, Class, Draft, Fault, FaultContext, FaultEvidence, Load};
 use crate::message::{MessageCounts, MessageRule, Messages};
 use crate::network::link::Link;
 use crate::random::Random;
@@ -66,9 +66,9 @@ impl Fault for Message {
         if hold == VOTES { Ok(()) } else { Err(format!("`hold` can only be \"{VOTES}\"")) }
     }
 
-    fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
+    fn inject<'a>(&'a self, context: &'a FaultContext<'a>) -> TryFuture<'a, Value> {
         Box::pin(async move {
-            let Context { entry, environment, nodes, .. } = *context;
+            let FaultContext { entry, environment, nodes, .. } = *context;
             let messages = messages(context)?;
             let links = links_touching(&environment.processes.nodes(), nodes).into_iter().collect();
             if !is_hold(entry) {
@@ -84,7 +84,11 @@ impl Fault for Message {
         })
     }
 
-    fn heal<'a>(&'a self, context: &'a Context<'a>, _seen: &'a Value) -> TryFuture<'a, Evidence> {
+    fn heal<'a>(
+        &'a self,
+        context: &'a FaultContext<'a>,
+        _seen: &'a Value,
+    ) -> TryFuture<'a, FaultEvidence> {
         Box::pin(async move {
             let messages = messages(context)?;
             let counts = messages.end(context.entry.id);
@@ -144,12 +148,12 @@ fn rule(entry: &Entry) -> Result<MessageRule, String> {
     entry.options()
 }
 
-fn messages<'a>(context: &Context<'a>) -> Result<&'a dyn Messages, EnvironmentError> {
+fn messages<'a>(context: &FaultContext<'a>) -> Result<&'a dyn Messages, EnvironmentError> {
     let none = || EnvironmentError("the nodes' calls do not go through relays here".to_owned());
     context.environment.messages.ok_or_else(none)
 }
 
-fn prove(counts: &BTreeMap<Link, MessageCounts>) -> Evidence {
+fn prove(counts: &BTreeMap<Link, MessageCounts>) -> FaultEvidence {
     let all = counts.values().fold(MessageCounts::default(), |sum, link| MessageCounts {
         requests: sum.requests + link.requests,
         replies: sum.replies + link.replies,
@@ -175,7 +179,7 @@ fn prove(counts: &BTreeMap<Link, MessageCounts>) -> Evidence {
 
     let links: Vec<Value> =
         counts.iter().map(|(link, c)| json!({"link": link, "counts": c})).collect();
-    Evidence {
+    FaultEvidence {
         effective: all.touched() > 0,
         reason,
         evidence: json!({ "counts": all, "links": links }),

@@ -12,7 +12,9 @@ use crate::classes::traffic::{idle, links_touching};
 use crate::entry::Entry;
 use crate::environment::{Disturbance, Packets};
 use crate::error::{EnvironmentError, TryFuture};
-use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault, Load, draw_target};
+use crate::fault::{
+    Budget, Capability, Class, Draft, Fault, FaultContext, FaultEvidence, Load, draw_target,
+};
 use crate::network::link::Link;
 use crate::random::Random;
 use crate::target::Target;
@@ -86,7 +88,7 @@ macro_rules! packet_class {
                 check_range("percent", how.percent.into(), 100)
             }
 
-            fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
+            fn inject<'a>(&'a self, context: &'a FaultContext<'a>) -> TryFuture<'a, Value> {
                 Box::pin(async move {
                     let how: $options = context.options_or_default()?;
                     // Only `packet-loss` has `$single`, its option `connection`.
@@ -98,7 +100,7 @@ macro_rules! packet_class {
                 })
             }
 
-            fn heal<'a>(&'a self, context: &'a Context<'a>, _seen: &'a Value) -> TryFuture<'a, Evidence> {
+            fn heal<'a>(&'a self, context: &'a FaultContext<'a>, _seen: &'a Value) -> TryFuture<'a, FaultEvidence> {
                 Box::pin(async move { Ok(end(context, $fate)) })
             }
 
@@ -180,7 +182,7 @@ fn draw_harmless(random: &mut Random, how: Value) -> Draft {
 }
 
 fn begin(
-    context: &Context<'_>,
+    context: &FaultContext<'_>,
     disturbance: Disturbance,
     percent: u8,
 ) -> Result<Value, EnvironmentError> {
@@ -195,11 +197,11 @@ fn begin(
 /// Pairs that have connected before are preferred, and among them those with the leader, because
 /// followers may have nothing to say to each other.
 fn begin_on_connection(
-    context: &Context<'_>,
+    context: &FaultContext<'_>,
     fate: ConnectionFate,
     percent: u8,
 ) -> Result<Value, EnvironmentError> {
-    let Context { environment, entry, .. } = context;
+    let FaultContext { environment, entry, .. } = context;
     let mut links = links_touching(&environment.processes.nodes(), context.nodes);
     Random::new(entry.seed, PEER_STREAM).shuffle(&mut links);
     let leader = environment.leaders.leader();
@@ -221,7 +223,7 @@ fn begin_on_connection(
 
 /// Ends the disturbance, and returns its evidence. `fate` completes the sentence "3 of 10 packets
 /// …".
-fn end(context: &Context<'_>, fate: &str) -> Evidence {
+fn end(context: &FaultContext<'_>, fate: &str) -> FaultEvidence {
     let fate = match SmallForm::of(&context.entry.fault, &context.entry.how) {
         Some(SmallForm::HungConnection) => "were held on one connection",
         Some(SmallForm::ResetConnection) => "led to the reset of a connection",
@@ -238,10 +240,10 @@ fn end(context: &Context<'_>, fate: &str) -> Evidence {
         0 => return idle("no packet was sent over these links", evidence),
         _ => format!("{affected} of {sent} packets {fate}"),
     };
-    Evidence { effective: affected > 0, reason, evidence }
+    FaultEvidence { effective: affected > 0, reason, evidence }
 }
 
-fn packets<'a>(context: &Context<'a>) -> Result<&'a dyn Packets, EnvironmentError> {
+fn packets<'a>(context: &FaultContext<'a>) -> Result<&'a dyn Packets, EnvironmentError> {
     let none = || EnvironmentError("the network of this run carries no packets".to_owned());
     context.environment.network.packets().ok_or_else(none)
 }

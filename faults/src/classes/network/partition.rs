@@ -16,7 +16,7 @@ use crate::classes::traffic::{self, TrafficDelta, TrafficDirection};
 use crate::entry::Entry;
 use crate::environment::{Environment, Shards};
 use crate::error::TryFuture;
-use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault, Load};
+use crate::fault::{Budget, Capability, Class, Draft, Fault, FaultContext, FaultEvidence, Load};
 use crate::network::link::{Heal, Link, LinkCounters, LinkRule};
 use crate::network::pace::AcceptPolicy;
 use crate::network::shape::{PartitionShape, splits};
@@ -274,7 +274,7 @@ impl Fault for Partition {
         links
     }
 
-    fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
+    fn inject<'a>(&'a self, context: &'a FaultContext<'a>) -> TryFuture<'a, Value> {
         Box::pin(async move {
             let PartitionOptions { accept, .. } = context.options_or_default()?;
             let hold = LinkRule::hold(context.entry.heal.unwrap_or_default());
@@ -283,7 +283,11 @@ impl Fault for Partition {
         })
     }
 
-    fn heal<'a>(&'a self, context: &'a Context<'a>, seen: &'a Value) -> TryFuture<'a, Evidence> {
+    fn heal<'a>(
+        &'a self,
+        context: &'a FaultContext<'a>,
+        seen: &'a Value,
+    ) -> TryFuture<'a, FaultEvidence> {
         Box::pin(async move { Ok(prove(&traffic::end_plan(context, seen).await?)) })
     }
 }
@@ -343,7 +347,7 @@ pub(crate) fn are_unused(deltas: &[TrafficDelta]) -> bool {
 }
 
 /// Proves that traffic tried to cross the held links, and that none got through.
-pub(crate) fn prove(deltas: &[TrafficDelta]) -> Evidence {
+pub(crate) fn prove(deltas: &[TrafficDelta]) -> FaultEvidence {
     let links: Vec<HeldLink> = deltas.iter().filter_map(HeldLink::new).collect();
     let tried = links.iter().filter(|link| link.was_tried()).count();
     let evidence = json!({ "links": links });
@@ -356,5 +360,5 @@ pub(crate) fn prove(deltas: &[TrafficDelta]) -> Evidence {
             format!("nothing crossed {} held links; {tried} of them were tried", links.len()),
         ),
     };
-    Evidence { effective, reason, evidence }
+    FaultEvidence { effective, reason, evidence }
 }

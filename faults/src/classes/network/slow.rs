@@ -9,7 +9,9 @@ use crate::class_name;
 use crate::classes::traffic::{self, TrafficDelta, TrafficDirection};
 use crate::entry::Entry;
 use crate::error::TryFuture;
-use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault, Load, draw_target};
+use crate::fault::{
+    Budget, Capability, Class, Draft, Fault, FaultContext, FaultEvidence, Load, draw_target,
+};
 use crate::network::link::{ClientRule, LinkRule, NetworkPlan};
 use crate::network::pace::{Distribution, Pace};
 use crate::random::Random;
@@ -161,7 +163,7 @@ impl Fault for Slow {
         entry.options_or_default::<SlowOptions>()?.check()
     }
 
-    fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
+    fn inject<'a>(&'a self, context: &'a FaultContext<'a>) -> TryFuture<'a, Value> {
         Box::pin(async move {
             let how = context.options_or_default::<SlowOptions>()?;
             let rule = how.rule(context.entry.seed);
@@ -185,12 +187,16 @@ impl Fault for Slow {
         })
     }
 
-    fn heal<'a>(&'a self, context: &'a Context<'a>, seen: &'a Value) -> TryFuture<'a, Evidence> {
+    fn heal<'a>(
+        &'a self,
+        context: &'a FaultContext<'a>,
+        seen: &'a Value,
+    ) -> TryFuture<'a, FaultEvidence> {
         Box::pin(async move { Ok(prove(&traffic::end_plan(context, seen).await?)) })
     }
 }
 
-fn prove(deltas: &[TrafficDelta]) -> Evidence {
+fn prove(deltas: &[TrafficDelta]) -> FaultEvidence {
     let slowed = traffic::total(deltas, |counters| counters.slowed);
     // `prompt` counts the pieces that got less than the requested delay, or none at all.
     let prompt = traffic::total(deltas, |counters| counters.prompt);
@@ -203,7 +209,7 @@ fn prove(deltas: &[TrafficDelta]) -> Evidence {
     } else {
         (true, format!("{slowed} pieces passed late, {prompt} of them sooner than asked"))
     };
-    Evidence { effective, reason, evidence: json!({ "wires": deltas }) }
+    FaultEvidence { effective, reason, evidence: json!({ "wires": deltas }) }
 }
 
 #[cfg(test)]

@@ -16,7 +16,7 @@ use crate::class_name;
 use crate::classes::traffic::{self, TrafficDelta, TrafficDirection};
 use crate::entry::Entry;
 use crate::error::TryFuture;
-use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault};
+use crate::fault::{Budget, Capability, Class, Draft, Fault, FaultContext, FaultEvidence};
 use crate::network::link::{ClientRule, Heal, Link, LinkRule, NetworkPlan};
 use crate::network::pace::AcceptPolicy;
 use crate::random::Random;
@@ -118,7 +118,7 @@ impl Fault for Unreachable {
         }
     }
 
-    fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
+    fn inject<'a>(&'a self, context: &'a FaultContext<'a>) -> TryFuture<'a, Value> {
         Box::pin(async move {
             let how: UnreachableOptions = context.options_or_default()?;
             let nodes = context.environment.processes.nodes();
@@ -143,7 +143,11 @@ impl Fault for Unreachable {
         })
     }
 
-    fn heal<'a>(&'a self, context: &'a Context<'a>, seen: &'a Value) -> TryFuture<'a, Evidence> {
+    fn heal<'a>(
+        &'a self,
+        context: &'a FaultContext<'a>,
+        seen: &'a Value,
+    ) -> TryFuture<'a, FaultEvidence> {
         Box::pin(async move {
             let deltas = traffic::end_plan(context, seen).await?;
             let accept =
@@ -156,7 +160,7 @@ impl Fault for Unreachable {
 /// The fault is effective if no connection was opened, and the counters show an attempt that met
 /// the `accept` policy. Attempts at a closed port cannot be counted, so there it is enough that the
 /// ports refused the probes of the proxy and that existing connections were reset.
-fn prove(accept: AcceptPolicy, deltas: &[TrafficDelta]) -> Evidence {
+fn prove(accept: AcceptPolicy, deltas: &[TrafficDelta]) -> FaultEvidence {
     let opened = traffic::total(deltas, |counters| counters.opened);
     let unanswered = traffic::total(deltas, |counters| counters.unanswered);
     let refused = traffic::total(deltas, |counters| counters.refused);
@@ -202,7 +206,7 @@ fn prove(accept: AcceptPolicy, deltas: &[TrafficDelta]) -> Evidence {
         ),
         _ => return traffic::idle("no connection attempt was observed", evidence),
     };
-    Evidence { effective, reason, evidence }
+    FaultEvidence { effective, reason, evidence }
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@
 use super::{Player, statement};
 use crate::environment::CommandStep;
 use crate::error::{BoxFuture, EnvironmentError};
-use crate::fault::Evidence;
+use crate::fault::FaultEvidence;
 use crate::join::run_all;
 use history::NodeId;
 use serde::{Deserialize, Serialize};
@@ -165,7 +165,7 @@ impl Player<'_> {
     }
 
     /// Runs `heal` on all nodes. A node that counts as lost is started again if it has ended.
-    pub(super) async fn heal(&self, seen: &Value) -> Result<Evidence, EnvironmentError> {
+    pub(super) async fn heal(&self, seen: &Value) -> Result<FaultEvidence, EnvironmentError> {
         let outcomes = outcomes(seen);
         let restart = || async {
             if self.class.loses_node { self.context.restart_all().await.map(drop) } else { Ok(()) }
@@ -187,7 +187,7 @@ fn outcomes(seen: &Value) -> Vec<NodeReport> {
     Vec::deserialize(seen).unwrap_or_default()
 }
 
-fn prove(outcomes: &[NodeReport]) -> Evidence {
+fn prove(outcomes: &[NodeReport]) -> FaultEvidence {
     let shown = |outcome: &NodeReport| {
         Some(statement(outcome.node, "gave evidence", outcome.evidence.as_ref()?))
     };
@@ -197,5 +197,9 @@ fn prove(outcomes: &[NodeReport]) -> Evidence {
         Some(failure) => failure,
         None => "the fault had to end before `evidence` succeeded".to_owned(),
     };
-    Evidence { effective: !shown.is_empty(), reason, evidence: json!({ "commands": outcomes }) }
+    FaultEvidence {
+        effective: !shown.is_empty(),
+        reason,
+        evidence: json!({ "commands": outcomes }),
+    }
 }

@@ -15,7 +15,7 @@ use crate::class_name;
 use crate::entry::Entry;
 use crate::environment::{CommandCall, CommandStep, Commands};
 use crate::error::{EnvironmentError, TryFuture};
-use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault, Load};
+use crate::fault::{Budget, Capability, Class, Draft, Fault, FaultContext, FaultEvidence, Load};
 use crate::random::Random;
 use crate::target::Target;
 use history::NodeId;
@@ -204,7 +204,7 @@ impl Fault for OwnClass {
         built_in(self.class.name).map_or_else(|| entry.check_no_options(), check)
     }
 
-    fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
+    fn inject<'a>(&'a self, context: &'a FaultContext<'a>) -> TryFuture<'a, Value> {
         Box::pin(async move {
             context.require_nodes()?;
             let player = Player::new(self, context)?;
@@ -212,7 +212,11 @@ impl Fault for OwnClass {
         })
     }
 
-    fn sustain<'a>(&'a self, context: &'a Context<'a>, seen: &'a mut Value) -> TryFuture<'a, ()> {
+    fn sustain<'a>(
+        &'a self,
+        context: &'a FaultContext<'a>,
+        seen: &'a mut Value,
+    ) -> TryFuture<'a, ()> {
         Box::pin(async move {
             let player = Player::new(self, context)?;
             if self.deletes_data() {
@@ -225,7 +229,11 @@ impl Fault for OwnClass {
         })
     }
 
-    fn heal<'a>(&'a self, context: &'a Context<'a>, seen: &'a Value) -> TryFuture<'a, Evidence> {
+    fn heal<'a>(
+        &'a self,
+        context: &'a FaultContext<'a>,
+        seen: &'a Value,
+    ) -> TryFuture<'a, FaultEvidence> {
         Box::pin(async move {
             let player = Player::new(self, context)?;
             if self.deletes_data() { player.rebuild(seen).await } else { player.heal(seen).await }
@@ -233,9 +241,13 @@ impl Fault for OwnClass {
     }
 
     /// A harmless command must not excuse the corruption that made its heal fail.
-    fn evidence_without_heal(&self, _context: &Context<'_>, _seen: &Value) -> Option<Evidence> {
+    fn evidence_without_heal(
+        &self,
+        _context: &FaultContext<'_>,
+        _seen: &Value,
+    ) -> Option<FaultEvidence> {
         let evidence = json!({ "loses_node": self.class().takes_down });
-        Some(Evidence { effective: false, reason: String::new(), evidence })
+        Some(FaultEvidence { effective: false, reason: String::new(), evidence })
     }
 }
 
@@ -243,14 +255,14 @@ impl Fault for OwnClass {
 #[derive(Clone, Copy)]
 struct Player<'a> {
     class: &'a OwnClass,
-    context: &'a Context<'a>,
+    context: &'a FaultContext<'a>,
     commands: &'a dyn Commands,
     /// The seed for the arguments of the commands.
     seed: u64,
 }
 
 impl<'a> Player<'a> {
-    fn new(class: &'a OwnClass, context: &'a Context<'a>) -> Result<Self, EnvironmentError> {
+    fn new(class: &'a OwnClass, context: &'a FaultContext<'a>) -> Result<Self, EnvironmentError> {
         let missing = || EnvironmentError("this system has no commands for faults".to_owned());
         let commands = context.environment.commands.ok_or_else(missing)?;
         Ok(Self { class, context, commands, seed: context.entry.seed })

@@ -8,7 +8,7 @@ use super::{OwnClass, Player, statement};
 use crate::classes::disks::kill_all;
 use crate::environment::{CommandStep, ObservedProcess};
 use crate::error::EnvironmentError;
-use crate::fault::{Evidence, Fault};
+use crate::fault::{Fault, FaultEvidence};
 use history::NodeId;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -48,7 +48,7 @@ impl Player<'_> {
     /// `seen` is what the injection returned, or null if it failed. Nodes that were taken out are
     /// wiped and start anew, and others are only restarted. The fault is effective if the injection
     /// succeeded and each node had data to lose.
-    pub(super) async fn rebuild(&self, seen: &Value) -> Result<Evidence, EnvironmentError> {
+    pub(super) async fn rebuild(&self, seen: &Value) -> Result<FaultEvidence, EnvironmentError> {
         let was_injected = !seen.is_null();
         // A failed removal may have taken effect. If it cannot be completed either, the nodes keep their data.
         let mut are_taken_out = was_injected;
@@ -86,7 +86,7 @@ impl Player<'_> {
             evidence["commands"] = json!([]);
         }
         let effective = was_injected && why_ineffective.is_none();
-        Ok(Evidence {
+        Ok(FaultEvidence {
             effective,
             reason: why_ineffective.unwrap_or_else(|| reasons.join("; ")),
             evidence,

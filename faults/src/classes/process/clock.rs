@@ -24,7 +24,9 @@ use crate::clock::{ClockReading, Clocks, Skew};
 use crate::entry::Entry;
 use crate::environment::Receipt;
 use crate::error::{EnvironmentError, TryFuture};
-use crate::fault::{Budget, Capability, Claim, Class, Context, Draft, Evidence, Fault, Load};
+use crate::fault::{
+    Budget, Capability, Claim, Class, Draft, Fault, FaultContext, FaultEvidence, Load,
+};
 use crate::random::Random;
 use crate::target::Target;
 use history::NodeId;
@@ -69,7 +71,7 @@ impl ClockOptions {
     }
 
     /// Returns the options of the entry, reduced to the system's bound.
-    fn in_effect(context: &Context<'_>) -> Result<Self, EnvironmentError> {
+    fn in_effect(context: &FaultContext<'_>) -> Result<Self, EnvironmentError> {
         let how = Self::from_entry(context.entry).map_err(EnvironmentError)?;
         let bound = context.environment.max_clock_skew;
         Ok(bound.map_or(how, |bound| how.within(bound, context.entry.duration)))
@@ -206,7 +208,7 @@ impl Fault for Clock {
         ClockOptions::from_entry(entry)?.check(budget)
     }
 
-    fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
+    fn inject<'a>(&'a self, context: &'a FaultContext<'a>) -> TryFuture<'a, Value> {
         Box::pin(async move {
             context.require_nodes()?;
             let how = ClockOptions::in_effect(context)?;
@@ -216,7 +218,11 @@ impl Fault for Clock {
         })
     }
 
-    fn sustain<'a>(&'a self, context: &'a Context<'a>, _seen: &'a mut Value) -> TryFuture<'a, ()> {
+    fn sustain<'a>(
+        &'a self,
+        context: &'a FaultContext<'a>,
+        _seen: &'a mut Value,
+    ) -> TryFuture<'a, ()> {
         Box::pin(async move {
             let how = ClockOptions::in_effect(context)?;
             let Some(strobe) = how.strobe_ms.map(Duration::from_millis) else {
@@ -237,7 +243,11 @@ impl Fault for Clock {
         })
     }
 
-    fn heal<'a>(&'a self, context: &'a Context<'a>, seen: &'a Value) -> TryFuture<'a, Evidence> {
+    fn heal<'a>(
+        &'a self,
+        context: &'a FaultContext<'a>,
+        seen: &'a Value,
+    ) -> TryFuture<'a, FaultEvidence> {
         Box::pin(async move {
             // Reset the clocks first, so that a failure to read the counters does not leave them skewed.
             set(context, Skew::default())?;
@@ -260,13 +270,13 @@ impl Fault for Clock {
     }
 }
 
-fn clocks<'a>(context: &Context<'a>) -> Result<&'a dyn Clocks, EnvironmentError> {
+fn clocks<'a>(context: &FaultContext<'a>) -> Result<&'a dyn Clocks, EnvironmentError> {
     let missing = || EnvironmentError("the nodes have no clocks of their own".to_owned());
     context.environment.clocks.ok_or_else(missing)
 }
 
 /// Sets the clocks of all affected nodes, continuing past errors.
-fn set(context: &Context<'_>, skew: Skew) -> Result<(), EnvironmentError> {
+fn set(context: &FaultContext<'_>, skew: Skew) -> Result<(), EnvironmentError> {
     let clocks = clocks(context)?;
     let each = context.nodes.iter().map(|&node| clocks.set(node, skew));
     each.fold(Ok(()), Result::and)
@@ -279,7 +289,7 @@ struct NodeClock {
     reading: ClockReading,
 }
 
-fn readings(context: &Context<'_>) -> Result<Vec<NodeClock>, EnvironmentError> {
+fn readings(context: &FaultContext<'_>) -> Result<Vec<NodeClock>, EnvironmentError> {
     let clocks = clocks(context)?;
     let read_clock = |&node: &NodeId| Ok(NodeClock { node, reading: clocks.reading(node)? });
     context.nodes.iter().map(read_clock).collect()
@@ -313,7 +323,7 @@ impl Difference {
 /// Compares the nodes' clock counters at the injection (`seen`) with those at the heal. A step is
 /// effective if a node read a wrong time of day, and a rate if a node read a steady clock that had
 /// drifted in the requested direction.
-fn prove(how: ClockOptions, seen: &Value, after: &[NodeClock]) -> Evidence {
+fn prove(how: ClockOptions, seen: &Value, after: &[NodeClock]) -> FaultEvidence {
     let before = Vec::<NodeClock>::deserialize(seen).unwrap_or_default();
     let differences: Vec<Difference> =
         before.iter().zip(after).map(|(first, last)| Difference::between(first, last)).collect();
@@ -339,5 +349,5 @@ fn prove(how: ClockOptions, seen: &Value, after: &[NodeClock]) -> Evidence {
         let step = how.step_ms;
         (true, format!("{wrong_wall_reads} reads of the time of day were {step} ms off"))
     };
-    Evidence { effective, reason, evidence: json!({ "told": differences, "applied": how }) }
+    FaultEvidence { effective, reason, evidence: json!({ "told": differences, "applied": how }) }
 }

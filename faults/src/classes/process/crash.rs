@@ -14,7 +14,9 @@ use crate::class_name;
 use crate::entry::Entry;
 use crate::environment::{Environment, ObservedProcess, ProcessState};
 use crate::error::{BoxFuture, EnvironmentError, TryFuture};
-use crate::fault::{Budget, Capability, Claim, Class, Context, Draft, Evidence, Fault, Load};
+use crate::fault::{
+    Budget, Capability, Claim, Class, Draft, Fault, FaultContext, FaultEvidence, Load,
+};
 use crate::join::run_all;
 use crate::random::Random;
 use crate::target::Target;
@@ -171,7 +173,7 @@ impl Fault for Crash {
         Ok(())
     }
 
-    fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
+    fn inject<'a>(&'a self, context: &'a FaultContext<'a>) -> TryFuture<'a, Value> {
         Box::pin(async move {
             let how = CrashOptions::from_entry(context.entry).map_err(EnvironmentError)?;
             context.require_nodes()?;
@@ -183,7 +185,11 @@ impl Fault for Crash {
         })
     }
 
-    fn sustain<'a>(&'a self, context: &'a Context<'a>, seen: &'a mut Value) -> TryFuture<'a, ()> {
+    fn sustain<'a>(
+        &'a self,
+        context: &'a FaultContext<'a>,
+        seen: &'a mut Value,
+    ) -> TryFuture<'a, ()> {
         Box::pin(async move {
             let how = CrashOptions::from_entry(context.entry).map_err(EnvironmentError)?;
             match how.kind {
@@ -199,7 +205,11 @@ impl Fault for Crash {
         })
     }
 
-    fn heal<'a>(&'a self, context: &'a Context<'a>, seen: &'a Value) -> TryFuture<'a, Evidence> {
+    fn heal<'a>(
+        &'a self,
+        context: &'a FaultContext<'a>,
+        seen: &'a Value,
+    ) -> TryFuture<'a, FaultEvidence> {
         Box::pin(async move {
             let mut kills = KillsAndRestarts::deserialize(seen).unwrap_or_default();
             let restarts =
@@ -217,7 +227,10 @@ impl Fault for Crash {
 /// Performs a rolling restart: each node is back before the next is killed. The first node is already down.
 ///
 /// `seen` is updated after every step, because the fault may end at any of them.
-async fn crash_one_by_one(context: &Context<'_>, seen: &mut Value) -> Result<(), EnvironmentError> {
+async fn crash_one_by_one(
+    context: &FaultContext<'_>,
+    seen: &mut Value,
+) -> Result<(), EnvironmentError> {
     let mut kills = KillsAndRestarts::deserialize(&*seen).unwrap_or_default();
     let turns = u32::try_from(context.nodes.len()).unwrap_or(1);
     // Each node is down for the first half of its turn, and up for the second.
@@ -242,7 +255,7 @@ async fn crash_one_by_one(context: &Context<'_>, seen: &mut Value) -> Result<(),
 /// Restarts and kills the nodes until each has been killed `times` times, counting the kill at injection.
 /// Stops early if a sleep returns false, which means that the fault must be healed.
 async fn crash_again(
-    context: &Context<'_>,
+    context: &FaultContext<'_>,
     times: u32,
     seen: &mut Value,
 ) -> Result<(), EnvironmentError> {
@@ -300,7 +313,7 @@ async fn restart_and_kill(
 
 /// The fault is effective if each node was killed as often as requested and runs again as a new
 /// process. A loop must also have killed some process during its recovery.
-fn prove(how: CrashOptions, nodes: &[NodeId], kills: &KillsAndRestarts) -> Evidence {
+fn prove(how: CrashOptions, nodes: &[NodeId], kills: &KillsAndRestarts) -> FaultEvidence {
     let KillsAndRestarts { killed, in_recovery, restarted } = kills;
     let kills_of = |node: NodeId| killed.iter().filter(move |dead| dead.node == node);
     let runs_again = |node: NodeId| {
@@ -328,5 +341,5 @@ fn prove(how: CrashOptions, nodes: &[NodeId], kills: &KillsAndRestarts) -> Evide
         let count = killed.len();
         (true, format!("{count} processes were gone, {in_recovery} of them before they served"))
     };
-    Evidence { effective, reason, evidence: json!(kills) }
+    FaultEvidence { effective, reason, evidence: json!(kills) }
 }

@@ -12,7 +12,9 @@ use crate::classes::shutdown;
 use crate::entry::Entry;
 use crate::environment::{ObservedProcess, ProcessState};
 use crate::error::TryFuture;
-use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault, Load, draw_target};
+use crate::fault::{
+    Budget, Capability, Class, Draft, Fault, FaultContext, FaultEvidence, Load, draw_target,
+};
 use crate::random::Random;
 use crate::target::Target;
 use serde::Deserialize;
@@ -75,7 +77,7 @@ impl Fault for Kill {
         }
     }
 
-    fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
+    fn inject<'a>(&'a self, context: &'a FaultContext<'a>) -> TryFuture<'a, Value> {
         Box::pin(async move {
             context.require_nodes()?;
             if options(context).orderly {
@@ -87,7 +89,11 @@ impl Fault for Kill {
 
     /// Waits for the end of the fault. With `again_ms`, first starts the nodes and stops them again
     /// after that time, unless the fault must end early.
-    fn sustain<'a>(&'a self, context: &'a Context<'a>, seen: &'a mut Value) -> TryFuture<'a, ()> {
+    fn sustain<'a>(
+        &'a self,
+        context: &'a FaultContext<'a>,
+        seen: &'a mut Value,
+    ) -> TryFuture<'a, ()> {
         Box::pin(async move {
             let uptime = Duration::from_millis(options(context).again_ms.unwrap_or(0));
             if !uptime.is_zero() && !*context.stopped.borrow() {
@@ -98,7 +104,11 @@ impl Fault for Kill {
         })
     }
 
-    fn heal<'a>(&'a self, context: &'a Context<'a>, seen: &'a Value) -> TryFuture<'a, Evidence> {
+    fn heal<'a>(
+        &'a self,
+        context: &'a FaultContext<'a>,
+        seen: &'a Value,
+    ) -> TryFuture<'a, FaultEvidence> {
         if options(context).orderly {
             return Box::pin(shutdown::heal(context, seen));
         }
@@ -106,11 +116,11 @@ impl Fault for Kill {
     }
 }
 
-fn options(context: &Context<'_>) -> KillOptions {
+fn options(context: &FaultContext<'_>) -> KillOptions {
     context.options_or_default().unwrap_or_default()
 }
 
-fn prove(seen: &Value, restarted: &[ObservedProcess]) -> Evidence {
+fn prove(seen: &Value, restarted: &[ObservedProcess]) -> FaultEvidence {
     let killed = Vec::<ObservedProcess>::deserialize(seen).unwrap_or_default();
     let runs_again = |before: &ObservedProcess| {
         restarted.iter().any(|after| {
@@ -128,5 +138,9 @@ fn prove(seen: &Value, restarted: &[ObservedProcess]) -> Evidence {
     } else {
         (true, "each process was gone, and a new one served afterwards".to_owned())
     };
-    Evidence { effective, reason, evidence: json!({ "killed": killed, "restarted": restarted }) }
+    FaultEvidence {
+        effective,
+        reason,
+        evidence: json!({ "killed": killed, "restarted": restarted }),
+    }
 }

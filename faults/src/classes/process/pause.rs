@@ -13,7 +13,9 @@ use crate::classes::traffic;
 use crate::entry::Entry;
 use crate::environment::{ObservedProcess, ProcessState, Receipt};
 use crate::error::{EnvironmentError, TryFuture};
-use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault, draw_target};
+use crate::fault::{
+    Budget, Capability, Class, Draft, Fault, FaultContext, FaultEvidence, draw_target,
+};
 use crate::network::link::{Heal, Link, LinkRule};
 use crate::random::Random;
 use crate::target::Target;
@@ -142,7 +144,7 @@ impl Fault for Pause {
         links
     }
 
-    fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
+    fn inject<'a>(&'a self, context: &'a FaultContext<'a>) -> TryFuture<'a, Value> {
         Box::pin(async move {
             context.require_nodes()?;
             let links = hold(context).await?;
@@ -154,7 +156,11 @@ impl Fault for Pause {
         })
     }
 
-    fn sustain<'a>(&'a self, context: &'a Context<'a>, seen: &'a mut Value) -> TryFuture<'a, ()> {
+    fn sustain<'a>(
+        &'a self,
+        context: &'a FaultContext<'a>,
+        seen: &'a mut Value,
+    ) -> TryFuture<'a, ()> {
         Box::pin(async move {
             // The last part of the fault, in which the nodes run again but their links are still
             // held.
@@ -170,7 +176,11 @@ impl Fault for Pause {
         })
     }
 
-    fn heal<'a>(&'a self, context: &'a Context<'a>, seen: &'a Value) -> TryFuture<'a, Evidence> {
+    fn heal<'a>(
+        &'a self,
+        context: &'a FaultContext<'a>,
+        seen: &'a Value,
+    ) -> TryFuture<'a, FaultEvidence> {
         Box::pin(async move {
             let resumed = resume_all(context).await;
             // Release the links even if a node did not resume, so that the other nodes do not stay cut off.
@@ -181,7 +191,7 @@ impl Fault for Pause {
 }
 
 /// Holds the links of the nodes if the entry asks for it. Returns the counters of these links at that moment.
-async fn hold(context: &Context<'_>) -> Result<Value, EnvironmentError> {
+async fn hold(context: &FaultContext<'_>) -> Result<Value, EnvironmentError> {
     if context.cut.is_empty() {
         return Ok(Value::Null);
     }
@@ -191,9 +201,9 @@ async fn hold(context: &Context<'_>) -> Result<Value, EnvironmentError> {
 
 /// Releases the held links. Returns evidence that the nodes were cut off, or `None` if no links were held.
 async fn release(
-    context: &Context<'_>,
+    context: &FaultContext<'_>,
     seen: &Value,
-) -> Result<Option<Evidence>, EnvironmentError> {
+) -> Result<Option<FaultEvidence>, EnvironmentError> {
     if context.cut.is_empty() {
         return Ok(None);
     }
@@ -201,17 +211,21 @@ async fn release(
     let deltas = traffic::end_plan(context, &before).await?;
     let held = partition::prove(&deltas);
     // The nodes ran in isolation even if the held links were idle, so that case counts as effective too.
-    Ok(Some(Evidence { effective: held.effective || partition::are_unused(&deltas), ..held }))
+    Ok(Some(FaultEvidence { effective: held.effective || partition::are_unused(&deltas), ..held }))
 }
 
 /// Resumes every node. For a node that is already running, only reports its state.
-async fn resume_all(context: &Context<'_>) -> Result<Vec<ObservedProcess>, EnvironmentError> {
+async fn resume_all(context: &FaultContext<'_>) -> Result<Vec<ObservedProcess>, EnvironmentError> {
     context.for_each_node(|node| context.environment.processes.resume(node)).await
 }
 
 /// The fault is effective if each process was seen stopped, and then running. If links were held
 /// too, `partition` is their evidence, which must also be effective.
-fn prove(seen: &Value, resumed: &[ObservedProcess], partition: Option<Evidence>) -> Evidence {
+fn prove(
+    seen: &Value,
+    resumed: &[ObservedProcess],
+    partition: Option<FaultEvidence>,
+) -> FaultEvidence {
     let paused = SeenAtInjection::deserialize(seen).unwrap_or_default().paused;
     let (effective, reason) = if paused.is_empty() {
         (false, "no node was paused".to_owned())
@@ -224,8 +238,8 @@ fn prove(seen: &Value, resumed: &[ObservedProcess], partition: Option<Evidence>)
     };
     let mut evidence =
         json!({ "paused": paused, "paused_until": seen["paused_until"], "resumed": resumed });
-    let Some(partition) = partition else { return Evidence { effective, reason, evidence } };
+    let Some(partition) = partition else { return FaultEvidence { effective, reason, evidence } };
     evidence["links"] = partition.evidence["links"].clone();
     let reason = if effective { format!("{reason}; {}", partition.reason) } else { reason };
-    Evidence { effective: effective && partition.effective, reason, evidence }
+    FaultEvidence { effective: effective && partition.effective, reason, evidence }
 }

@@ -13,7 +13,9 @@ use crate::class_name;
 use crate::entry::Entry;
 use crate::environment::{CpuShare, ProcessUsage, Processors};
 use crate::error::{EnvironmentError, TryFuture};
-use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault, draw_target};
+use crate::fault::{
+    Budget, Capability, Class, Draft, Fault, FaultContext, FaultEvidence, draw_target,
+};
 use crate::join::run_all;
 use crate::random::Random;
 use history::NodeId;
@@ -96,7 +98,7 @@ impl Fault for Starve {
         StarveOptions::from_entry(entry).map(drop)
     }
 
-    fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
+    fn inject<'a>(&'a self, context: &'a FaultContext<'a>) -> TryFuture<'a, Value> {
         Box::pin(async move {
             let share =
                 StarveOptions::from_entry(context.entry).map_err(EnvironmentError)?.cpu_share();
@@ -121,7 +123,11 @@ impl Fault for Starve {
     }
 
     /// Samples each process until the fault ends, and counts in `seen` how often it was stopped.
-    fn sustain<'a>(&'a self, context: &'a Context<'a>, seen: &'a mut Value) -> TryFuture<'a, ()> {
+    fn sustain<'a>(
+        &'a self,
+        context: &'a FaultContext<'a>,
+        seen: &'a mut Value,
+    ) -> TryFuture<'a, ()> {
         Box::pin(async move {
             let processors = processors(context)?;
             let mut watched = Vec::<ObservedNode>::deserialize(&*seen).unwrap_or_default();
@@ -149,7 +155,11 @@ impl Fault for Starve {
         })
     }
 
-    fn heal<'a>(&'a self, context: &'a Context<'a>, seen: &'a Value) -> TryFuture<'a, Evidence> {
+    fn heal<'a>(
+        &'a self,
+        context: &'a FaultContext<'a>,
+        seen: &'a Value,
+    ) -> TryFuture<'a, FaultEvidence> {
         Box::pin(async move {
             let processors = processors(context)?;
             // A share of `None` lifts the limit.
@@ -163,14 +173,14 @@ impl Fault for Starve {
     }
 }
 
-fn processors<'a>(context: &Context<'a>) -> Result<&'a dyn Processors, EnvironmentError> {
+fn processors<'a>(context: &FaultContext<'a>) -> Result<&'a dyn Processors, EnvironmentError> {
     let missing = || EnvironmentError("the nodes' processes cannot be starved".to_owned());
     context.environment.processors.ok_or_else(missing)
 }
 
 /// The fault is effective if each node was sampled often enough, and was stopped in at least half
 /// of the requested share of the samples.
-fn prove(how: StarveOptions, seen: &Value) -> Evidence {
+fn prove(how: StarveOptions, seen: &Value) -> FaultEvidence {
     let watched = Vec::<ObservedNode>::deserialize(seen).unwrap_or_default();
     let wanted = 100 - how.run_percent;
     let stopped_percent = |observed: &ObservedNode| 100 * observed.stopped / observed.looks.max(1);
@@ -192,5 +202,5 @@ fn prove(how: StarveOptions, seen: &Value) -> Evidence {
             ),
         )
     };
-    Evidence { effective, reason, evidence: json!({ "watched": watched }) }
+    FaultEvidence { effective, reason, evidence: json!({ "watched": watched }) }
 }

@@ -8,7 +8,7 @@ use crate::classes::disks::first_not_running;
 use crate::entry::Entry;
 use crate::environment::{Environment, ObservedProcess, ObservedVersion, Upgrades};
 use crate::error::{EnvironmentError, TryFuture};
-use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault, Load};
+use crate::fault::{Budget, Capability, Class, Draft, Fault, FaultContext, FaultEvidence, Load};
 use crate::join::run_all;
 use crate::random::Random;
 use crate::target::Target;
@@ -83,7 +83,7 @@ impl Fault for Upgrade {
         environment.processes.nodes().into_iter().filter(is_done).collect()
     }
 
-    fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
+    fn inject<'a>(&'a self, context: &'a FaultContext<'a>) -> TryFuture<'a, Value> {
         Box::pin(async move {
             context.require_nodes()?;
             let upgrades = upgrades(context)?;
@@ -102,7 +102,11 @@ impl Fault for Upgrade {
         })
     }
 
-    fn heal<'a>(&'a self, context: &'a Context<'a>, seen: &'a Value) -> TryFuture<'a, Evidence> {
+    fn heal<'a>(
+        &'a self,
+        context: &'a FaultContext<'a>,
+        seen: &'a Value,
+    ) -> TryFuture<'a, FaultEvidence> {
         Box::pin(async move {
             let restarted = context.restart_all().await?;
             let mut changes = Vec::<Change>::deserialize(seen).unwrap_or_default();
@@ -116,12 +120,12 @@ impl Fault for Upgrade {
                 None => prove(&changes, changes_version),
             };
             let evidence = json!({ "changes": changes, "restarted": restarted });
-            Ok(Evidence { effective, reason, evidence })
+            Ok(FaultEvidence { effective, reason, evidence })
         })
     }
 }
 
-fn upgrades<'a>(context: &Context<'a>) -> Result<&'a dyn Upgrades, EnvironmentError> {
+fn upgrades<'a>(context: &FaultContext<'a>) -> Result<&'a dyn Upgrades, EnvironmentError> {
     let missing = || EnvironmentError("this system has no variant to upgrade to".to_owned());
     context.environment.upgrades.ok_or_else(missing)
 }

@@ -8,7 +8,7 @@ use crate::class_name;
 use crate::entry::Entry;
 use crate::environment::ShardMap;
 use crate::error::{EnvironmentError, TryFuture};
-use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault, Load};
+use crate::fault::{Budget, Capability, Class, Draft, Fault, FaultContext, FaultEvidence, Load};
 use crate::random::Random;
 use crate::target::Target;
 use serde::{Deserialize, Serialize};
@@ -57,15 +57,15 @@ macro_rules! handover_class {
                 Load::Nodes(0)
             }
 
-            fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
+            fn inject<'a>(&'a self, context: &'a FaultContext<'a>) -> TryFuture<'a, Value> {
                 Box::pin(start(context, $kind))
             }
 
             fn heal<'a>(
                 &'a self,
-                context: &'a Context<'a>,
+                context: &'a FaultContext<'a>,
                 seen: &'a Value,
-            ) -> TryFuture<'a, Evidence> {
+            ) -> TryFuture<'a, FaultEvidence> {
                 Box::pin(complete(context, seen))
             }
         }
@@ -103,7 +103,7 @@ struct StartedHandover {
 
 /// Starts a handover from the shard of the fault's first node to a new group on random running
 /// nodes. Returns the map from before and the new group, as a [`StartedHandover`].
-async fn start(context: &Context<'_>, kind: Kind) -> Result<Value, EnvironmentError> {
+async fn start(context: &FaultContext<'_>, kind: Kind) -> Result<Value, EnvironmentError> {
     context.require_nodes()?;
     let failed = |why: &str| EnvironmentError(why.to_owned());
     let shards = context.environment.shards.ok_or_else(|| failed("there are no shards"))?;
@@ -128,12 +128,15 @@ async fn start(context: &Context<'_>, kind: Kind) -> Result<Value, EnvironmentEr
 }
 
 /// Waits until the handover has ended.
-async fn complete(context: &Context<'_>, seen: &Value) -> Result<Evidence, EnvironmentError> {
+async fn complete(
+    context: &FaultContext<'_>,
+    seen: &Value,
+) -> Result<FaultEvidence, EnvironmentError> {
     let (Ok(started), Some(shards)) =
         (StartedHandover::deserialize(seen), context.environment.shards)
     else {
         let reason = "no handover was seen to start".to_owned();
-        return Ok(Evidence { effective: false, reason, evidence: Value::Null });
+        return Ok(FaultEvidence { effective: false, reason, evidence: Value::Null });
     };
     let end = Instant::now() + END_LIMIT;
     loop {
@@ -151,7 +154,7 @@ async fn complete(context: &Context<'_>, seen: &Value) -> Result<Evidence, Envir
 }
 
 /// Checks that the new group serves keys that another group served before.
-fn prove(StartedHandover { before, group }: &StartedHandover, after: &ShardMap) -> Evidence {
+fn prove(StartedHandover { before, group }: &StartedHandover, after: &ShardMap) -> FaultEvidence {
     let target = after.shards.iter().find(|shard| shard.group == *group);
     let source = target.and_then(|target| before.shard_at(&target.start));
     let (effective, reason) = match source.zip(target) {
@@ -161,7 +164,7 @@ fn prove(StartedHandover { before, group }: &StartedHandover, after: &ShardMap) 
         _ => (false, format!("the map was not seen to change to group {group}")),
     };
     let evidence = json!({ "group": group, "before": before, "after": after });
-    Evidence { effective, reason, evidence }
+    FaultEvidence { effective, reason, evidence }
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use crate::class_name;
 use crate::entry::Entry;
 use crate::environment::{BackupMode, Backups, Receipt, RestoreOutcome};
 use crate::error::{EnvironmentError, TryFuture};
-use crate::fault::{Budget, Capability, Class, Context, Draft, Evidence, Fault, Load};
+use crate::fault::{Budget, Capability, Class, Draft, Fault, FaultContext, FaultEvidence, Load};
 use crate::random::Random;
 use crate::target::Target;
 use serde::Deserialize;
@@ -77,12 +77,16 @@ impl Fault for Restore {
         }
     }
 
-    fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
+    fn inject<'a>(&'a self, context: &'a FaultContext<'a>) -> TryFuture<'a, Value> {
         Box::pin(async move { context.require_nodes().and(backups(context)).map(|_| json!([])) })
     }
 
     /// Takes and restores backups until the fault ends, and appends each outcome to `seen`.
-    fn sustain<'a>(&'a self, context: &'a Context<'a>, seen: &'a mut Value) -> TryFuture<'a, ()> {
+    fn sustain<'a>(
+        &'a self,
+        context: &'a FaultContext<'a>,
+        seen: &'a mut Value,
+    ) -> TryFuture<'a, ()> {
         Box::pin(async move {
             let backups = backups(context)?;
             let options = context.options_or_default::<RestoreOptions>()?;
@@ -122,7 +126,11 @@ impl Fault for Restore {
         })
     }
 
-    fn heal<'a>(&'a self, _context: &'a Context<'a>, seen: &'a Value) -> TryFuture<'a, Evidence> {
+    fn heal<'a>(
+        &'a self,
+        _context: &'a FaultContext<'a>,
+        seen: &'a Value,
+    ) -> TryFuture<'a, FaultEvidence> {
         Box::pin(async move { Ok(prove(seen)) })
     }
 }
@@ -133,14 +141,14 @@ fn draft(duration: Duration) -> Draft {
     Draft { target: Target::All, shape: None, heal: None, duration, load, how }
 }
 
-fn backups<'a>(context: &Context<'a>) -> Result<&'a dyn Backups, EnvironmentError> {
+fn backups<'a>(context: &FaultContext<'a>) -> Result<&'a dyn Backups, EnvironmentError> {
     let missing = || EnvironmentError("this cluster cannot be backed up".to_owned());
     context.environment.backups.ok_or_else(missing)
 }
 
 /// The fault is effective if any backup was restored or found unusable. Otherwise the reason names
 /// the last obstacle.
-fn prove(seen: &Value) -> Evidence {
+fn prove(seen: &Value) -> FaultEvidence {
     let outcomes = Vec::<RestoreOutcome>::deserialize(seen).unwrap_or_default();
     let mut restored = 0;
     let mut unusable = 0;
@@ -161,7 +169,7 @@ fn prove(seen: &Value) -> Evidence {
         _ => format!("backups restored and read: {restored} of {tried}; unusable: {unusable}"),
     };
     let effective = restored + unusable > 0;
-    Evidence { effective, reason, evidence: json!({ "backups": outcomes }) }
+    FaultEvidence { effective, reason, evidence: json!({ "backups": outcomes }) }
 }
 
 #[cfg(test)]

@@ -23,9 +23,9 @@ pub struct RaftLayout {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MethodRole {
     /// Its requests are those of RequestVote.
-    Vote(Exchange),
+    Vote(AnswerPairing),
     /// Its requests are those of AppendEntries.
-    Append(Exchange),
+    Append(AnswerPairing),
     /// It may carry votes or entries, in a form that is not understood.
     Unreadable,
     /// Its name suggests that it changes the voters.
@@ -34,7 +34,7 @@ pub enum MethodRole {
 
 /// How the answers of a method belong to its requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Exchange {
+pub enum AnswerPairing {
     /// A call has one request and one answer.
     Unary,
     /// Both are streams, and answers are expected in the order of the requests.

@@ -9,7 +9,7 @@ mod record;
 pub mod words;
 
 pub use layout::{
-    AnswerFields, AppendFields, EntryFields, Exchange, FieldPath, Integer, IntegerField,
+    AnswerFields, AnswerPairing, AppendFields, EntryFields, FieldPath, Integer, IntegerField,
     MethodRole, RaftLayout, SignField, SignValues, VoteFields,
 };
 pub use reading::{FieldSource, RaftField, RaftReading, StatedVoters};

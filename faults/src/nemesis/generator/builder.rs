@@ -14,7 +14,7 @@ use crate::network::link::Heal;
 use crate::network::pace::AcceptPolicy;
 use crate::network::shape::PartitionShape::{Isolate, OneWayIn, OneWayOut, Split};
 use crate::random::Random;
-use crate::schedule::settings::Settings;
+use crate::schedule::settings::ScheduleSettings;
 use crate::target::Target;
 use std::time::Duration;
 
@@ -31,7 +31,7 @@ const REPLICAS: usize = 3;
 /// A round that is being drawn.
 pub(super) struct Builder<'a> {
     /// The settings of the kind of node that the round hits.
-    pub(super) settings: &'a Settings,
+    pub(super) settings: &'a ScheduleSettings,
     pub(super) playback: &'a Playback,
     pub(super) environment: &'a Environment<'a>,
     pub(super) random: &'a mut Random,
@@ -120,7 +120,7 @@ impl Builder<'_> {
 
     /// Lets the class draw a fault, and overrides what the step states. The entry has the duration of the draft.
     fn draw_entry(&mut self, fault: &dyn Fault, step: &Step) -> Option<Entry> {
-        let Settings { nodes, budget, .. } = self.settings;
+        let ScheduleSettings { nodes, budget, .. } = self.settings;
         // A crash of many nodes leaves little room for the other faults of a theme.
         let prefers_one_node = matches!(step.class, Choice::Theme)
             && fault.class().takes_down
@@ -263,7 +263,7 @@ impl Builder<'_> {
 
     /// Returns whether the class accepts the entry, and the entry can take effect beside the earlier ones.
     fn fits(&self, fault: &dyn Fault, entry: &Entry) -> bool {
-        let Settings { nodes, budget, .. } = self.settings;
+        let ScheduleSettings { nodes, budget, .. } = self.settings;
         let class = fault.class();
         let is_well_formed = fault.check(entry, *nodes, budget).is_ok()
             && entry.shape.is_none_or(|shape| *nodes >= shape.least_nodes());

@@ -4,14 +4,14 @@ use crate::classes::registry;
 use crate::entry::Entry;
 use crate::fault::{Fault, Load};
 use crate::schedule::budget::{Counting, restarts_nodes};
-use crate::schedule::settings::Settings;
+use crate::schedule::settings::ScheduleSettings;
 
 /// Returns whether the system claims to survive these entries.
 ///
 /// A system that survives an outage may lose any number of nodes, unless one of them loses files. Any other system never
 /// loses more nodes than its budget allows, however long a restart takes.
-pub(super) fn allow(entries: &[Entry], settings: &Settings) -> bool {
-    let Settings { nodes, budget, .. } = settings;
+pub(super) fn allow(entries: &[Entry], settings: &ScheduleSettings) -> bool {
+    let ScheduleSettings { nodes, budget, .. } = settings;
     let faults = Vec::from_iter(
         entries.iter().filter_map(|entry| Some((entry, registry::by_name(&entry.fault)?))),
     );

@@ -21,7 +21,7 @@ use crate::entry::{Entry, LoadChange, Trigger};
 use crate::environment::{Environment, Receipt};
 use crate::fault::{Fault, NodeKind};
 use crate::random::Random;
-use crate::schedule::settings::{Intensity, Settings};
+use crate::schedule::settings::{Intensity, ScheduleSettings};
 use crate::schedule::{Round, Schedule};
 use crate::target::Target;
 use builder::{Builder, is_maintenance};
@@ -71,7 +71,7 @@ struct Row {
 
 pub(super) struct Generator<'a> {
     /// The settings for each kind of node that faults may hit.
-    kinds: Vec<Settings>,
+    kinds: Vec<ScheduleSettings>,
     playback: &'a Playback,
     environment: &'a Environment<'a>,
     table: Vec<Row>,
@@ -88,7 +88,7 @@ pub(super) struct Generator<'a> {
 
 impl<'a> Generator<'a> {
     pub(super) fn new(
-        settings: &Settings,
+        settings: &ScheduleSettings,
         playback: &'a Playback,
         environment: &'a Environment<'a>,
     ) -> Self {
@@ -430,7 +430,7 @@ impl<'a> Generator<'a> {
 /// Returns whether a kind of node has what a recipe needs, and a class for each required step.
 fn is_possible(
     recipe: &Recipe,
-    settings: &Settings,
+    settings: &ScheduleSettings,
     playback: &Playback,
     environment: &Environment<'_>,
 ) -> bool {
@@ -461,7 +461,7 @@ fn is_possible(
 }
 
 /// Returns the classes of the run from which a step chooses.
-fn available_classes(step: &Step, settings: &Settings) -> Vec<&'static str> {
+fn available_classes(step: &Step, settings: &ScheduleSettings) -> Vec<&'static str> {
     let faults = settings.faults().unwrap_or_default().into_iter();
     let is_role = step.target.is_some_and(|target| !matches!(target, Target::One | Target::All));
     match step.class {
@@ -481,7 +481,7 @@ fn available_classes(step: &Step, settings: &Settings) -> Vec<&'static str> {
 }
 
 /// Returns the class of an owed recipe with a single fault, unless the fault has a choice of classes.
-fn tested_classes(recipe: &Recipe, settings: &Settings) -> Vec<&'static str> {
+fn tested_classes(recipe: &Recipe, settings: &ScheduleSettings) -> Vec<&'static str> {
     let classes = match recipe.steps {
         [step] if recipe.is_owed => available_classes(step, settings),
         _ => Vec::new(),

@@ -10,7 +10,7 @@ use crate::classes::PowerLoss;
 use crate::disk::Torn;
 use crate::entry::Entry;
 use crate::environment::Receipt;
-use crate::moments::{Aim, Catalog, Moment, WantedMoment};
+use crate::moments::{Aim, Moment, MomentCatalog, WantedMoment};
 use crate::random::Random;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -30,7 +30,7 @@ const PATIENCE: u32 = 8;
 #[derive(Default)]
 pub(super) struct Strikes {
     /// The moments that were known when the last round ended.
-    pub(super) catalog: Catalog,
+    pub(super) catalog: MomentCatalog,
     /// For each rare step, how many usual waits were spent on it in vain.
     missed: BTreeMap<String, u64>,
 }

@@ -4,7 +4,7 @@ use super::recipe::{Choice, Need, Recipe, Step};
 use crate::entry::{Entry, whole_milliseconds};
 use crate::fault::Fault;
 use crate::random::Random;
-use crate::schedule::settings::Settings;
+use crate::schedule::settings::ScheduleSettings;
 use crate::target::Target;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -68,7 +68,12 @@ impl Pace {
     }
 
     /// Scales the delays among the options of an entry, unless its class would reject the result.
-    pub(super) fn scale_options(self, fault: &dyn Fault, entry: &mut Entry, settings: &Settings) {
+    pub(super) fn scale_options(
+        self,
+        fault: &dyn Fault,
+        entry: &mut Entry,
+        settings: &ScheduleSettings,
+    ) {
         let mut scaled = entry.clone();
         for (name, option) in scaled.how.as_object_mut().into_iter().flatten() {
             if fault.class().scales_option(name) {

@@ -1,7 +1,7 @@
 //! Changes the members and the leader of etcd.
 //!
-//! etcd gives each new member a random ID, and all lives of a node have the same address. The life is therefore a part
-//! of the member's name. A member has no name before its first start; it is then the life that was added last.
+//! etcd gives each new member a random ID, and all incarnations of a node have the same address. The incarnation is therefore a part
+//! of the member's name. A member has no name before its first start; it is then the incarnation that was added last.
 
 use super::api::{MemberListRequest, StatusRequest, Stub, within};
 use super::probe::node_at;
@@ -21,8 +21,8 @@ const ADD: &str = "/etcdserverpb.Cluster/MemberAdd";
 const PROMOTE: &str = "/etcdserverpb.Cluster/MemberPromote";
 const REMOVE: &str = "/etcdserverpb.Cluster/MemberRemove";
 const MOVE_LEADER: &str = "/etcdserverpb.Maintenance/MoveLeader";
-/// Separates the node from the number of its life in a member's name.
-const LIFE: &str = "-life";
+/// Separates the node from the number of its incarnation in a member's name.
+const INCARNATION_MARK: &str = "-life";
 
 /// Like [`super::api::MemberListResponse`], but also says which members are learners.
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -59,28 +59,32 @@ struct MemberRequest {
 }
 
 /// Returns the name of a member: `n2`, and `n2-life2` for its successor.
-pub(super) fn name(Member { node, life }: Member) -> String {
-    if life == 0 { node.to_string() } else { format!("{node}{LIFE}{}", life + 1) }
+pub(super) fn name(Member { node, incarnation }: Member) -> String {
+    if incarnation == 0 {
+        node.to_string()
+    } else {
+        format!("{node}{INCARNATION_MARK}{}", incarnation + 1)
+    }
 }
 
 #[derive(Default)]
 pub(super) struct EtcdAdministrator {
-    /// The life of each node that was added last.
+    /// The incarnation of each node that was added last.
     added: Mutex<BTreeMap<NodeId, u32>>,
     /// The connections whose last view succeeded. Views are read many times a second.
     stubs: Mutex<BTreeMap<SocketAddr, Stub>>,
 }
 
 impl EtcdAdministrator {
-    /// Returns the node and the life of a listed member, from its address and its name.
+    /// Returns the node and the incarnation of a listed member, from its address and its name.
     fn member(&self, listed: &ListedMember) -> Option<Member> {
         let node = listed.peer_urls.iter().find_map(|url| node_at(url))?;
-        let life = match listed.name.split_once(LIFE) {
+        let incarnation = match listed.name.split_once(INCARNATION_MARK) {
             Some((_, number)) => number.parse::<u32>().ok()?.checked_sub(1)?,
             None if listed.name.is_empty() => self.added.lock().get(&node).copied().unwrap_or(0),
             None => 0,
         };
-        Some(Member { node, life })
+        Some(Member { node, incarnation })
     }
 
     /// Reads the members and the leader as one member sees them. etcd does not report the index of its configuration.
@@ -110,7 +114,7 @@ impl EtcdAdministrator {
     /// Asks the leader for one step of a membership change.
     async fn request(&self, mut stub: Stub, change: Change) -> Result<(), Status> {
         if let Change::Add { member, address } = change {
-            self.added.lock().insert(member.node, member.life);
+            self.added.lock().insert(member.node, member.incarnation);
             let request =
                 AddRequest { peer_urls: vec![format!("http://{address}")], is_learner: true };
             return stub.call(ADD, request).await;
@@ -194,13 +198,17 @@ mod tests {
         let administrator = EtcdAdministrator::default();
         let node = NodeId(2);
         administrator.added.lock().insert(node, 7);
-        let life = |name: String| {
+        let incarnation = |name: String| {
             let peer_urls = vec!["http://10.77.0.2:2380".to_owned()];
             administrator.member(&ListedMember { id: 1, name, peer_urls, is_learner: false })
         };
-        for member in [0, 1, 39].map(|life| Member { node, life }) {
-            assert_eq!(life(name(member)), Some(member));
+        for member in [0, 1, 39].map(|incarnation| Member { node, incarnation }) {
+            assert_eq!(incarnation(name(member)), Some(member));
         }
-        assert_eq!(life(String::new()), Some(Member { node, life: 7 }), "it has not started yet");
+        assert_eq!(
+            incarnation(String::new()),
+            Some(Member { node, incarnation: 7 }),
+            "it has not started yet"
+        );
     }
 }

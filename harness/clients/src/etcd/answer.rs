@@ -14,7 +14,7 @@
 //! with this error.
 
 use super::api::{DeleteRangeResponse, Header, PutResponse, RangeResponse, TxnResponse};
-use crate::grpc::Unprocessed;
+use crate::grpc_connection::Unprocessed;
 use std::error::Error;
 use workloads::ErrorClass::{self, Definite, Indefinite};
 use workloads::KvAnswer;

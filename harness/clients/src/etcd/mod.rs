@@ -136,7 +136,7 @@ impl System for Etcd {
         let FixedAddresses { own, known } = spec.addresses.unwrap_or_else(|| home(spec.node));
         let mut members: BTreeMap<NodeId, SocketAddr> = spec.peers.clone();
         members.insert(spec.node, known);
-        let name = administrator::name(Member { node: spec.node, life: spec.incarnation });
+        let name = administrator::name(Member { node: spec.node, incarnation: spec.incarnation });
         // A new member finds the others in this list by their addresses, whatever their names.
         let members = members.iter().map(|(node, at)| {
             let name = if *node == spec.node { name.clone() } else { node.to_string() };

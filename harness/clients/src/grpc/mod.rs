@@ -1,178 +1,169 @@
-//! The connections of the gRPC clients of `reference` and `etcd`.
+//! Calls of gRPC with one request. The rest of the client sees their messages as JSON, and a stream as one message.
 //!
-//! The calls of clients and probes go directly over HTTP/2, because tonic's channel costs as much processor time for
-//! each call as the server needs to answer it. Streams and rare calls use tonic. `late_pong` saves packets to etcd.
+//! `protos` finds the user's files, and `source` parses each. `json` converts messages, and `fields` checks the names
+//! that a system file uses. `raft` finds the messages of Raft in the files of the peers.
+//!
+//! A call goes directly over HTTP/2. A gRPC library makes up statuses such as `UNAVAILABLE` when a connection breaks,
+//! and a file may list that status as a refusal. Here, every status comes from the server.
 
-mod late_pong;
-#[cfg(test)]
-mod tests;
+pub(super) mod fields;
+mod json;
+mod protos;
+mod raft;
+mod source;
 
-use bytes::{BufMut, Bytes};
-use h2::Reason;
-use h2::client::{Builder, ResponseFuture, SendRequest};
-use late_pong::LatePong;
-use prost::Message;
-use std::future::poll_fn;
-use std::net::SocketAddr;
-use std::sync::Arc;
-use systems::Connector;
-use tokio::sync::Mutex;
-use tonic::codegen::http::header::{CONTENT_TYPE, HeaderValue, TE};
-use tonic::codegen::http::uri::{PathAndQuery, Uri};
-use tonic::codegen::http::{Method, Request};
-use tonic::{Code, Status};
+pub(super) use protos::{KEYS, Protos};
+pub(crate) use raft::raft_layout;
 
-/// The size of the largest answer, which holds all keys of a store.
-pub(crate) const ANSWER_LIMIT_BYTES: usize = 256 << 20;
-/// How much a server may send before it has to wait.
-const WINDOW_BYTES: u32 = 4 << 20;
+use crate::grpc_connection::is_unprocessed;
+use crate::response::{ServerAnswer, TOO_LONG, unpack};
+use crate::routing::{ANSWER_LIMIT_BYTES, NOT_PROCESSED};
+use bytes::Bytes;
+use h2::client::SendRequest;
+use hyper::header::HeaderValue;
+use hyper::{HeaderMap, Request};
+use percent_encoding::percent_decode;
+use prost_reflect::{Kind, MessageDescriptor, MethodDescriptor};
+use std::time::Duration;
+use systems::patience;
+
+/// `grpc-timeout` has at most eight digits.
+const MAX_TIMEOUT_MS: u128 = 99_999_999;
+/// The status `UNKNOWN`.
+const UNKNOWN_STATUS: u16 = 2;
+
+/// An encoded call. It travels as an extension of a request, which keeps the JSON as its body for proofs.
+#[derive(Clone)]
+pub(super) struct EncodedCall {
+    frame: Bytes,
+    method: MethodDescriptor,
+    limit: Duration,
+}
+
+impl EncodedCall {
+    /// Encodes the JSON in `body`. `key` is that of the operation, and `limit` is how long the client waits.
+    pub(super) fn new(
+        method: &MethodDescriptor,
+        body: &str,
+        key: Option<&str>,
+        limit: Duration,
+    ) -> Result<Self, String> {
+        let mut fields = serde_json::from_str(body).map_err(|error| error.to_string())?;
+        if let Some(key) = key {
+            json::number_key(&Kind::Message(method.input()), &mut fields, key);
+        }
+        let message = json::encode(&method.input(), &fields)?;
+        let length = u32::try_from(message.len()).map_err(|_| "the request is too large")?;
+        let frame = [&[UNCOMPRESSED][..], &length.to_be_bytes(), &message].concat();
+        Ok(Self { frame: frame.into(), method: method.clone(), limit })
+    }
+}
+
 /// The first byte of a frame. The length of its message follows.
 const UNCOMPRESSED: u8 = 0;
 
-/// A connection for calls with one request and one answer. Clones share it.
-///
-/// It opens with the first call, and again if it has closed since the last one. A call is never sent twice. There is no
-/// timeout and no keepalive, so callers limit each call, and drop the connection after an error.
-#[derive(Clone, Debug)]
-pub struct UnaryConnection {
-    connector: Connector,
-    address: SocketAddr,
-    origin: Uri,
-    sender: Arc<Mutex<Option<SendRequest<Bytes>>>>,
-}
+/// Makes a call once. `origin` is the scheme and the host. After an error other than [`NOT_PROCESSED`], the outcome
+/// is unknown.
+pub(super) async fn call(
+    sender: &mut SendRequest<Bytes>,
+    origin: &str,
+    request: Request<String>,
+) -> Result<ServerAnswer, String> {
+    let mut request = request.map(drop);
+    let call: EncodedCall = request.extensions_mut().remove().ok_or("the call has no message")?;
+    let uri = format!("{origin}{}", request.uri());
+    *request.uri_mut() = uri.parse().map_err(|_| "no valid host")?;
+    // In `grpc-timeout`, `m` stands for milliseconds.
+    let limit = patience::announced(call.limit);
+    let timeout = format!("{}m", limit.as_millis().clamp(1, MAX_TIMEOUT_MS));
+    let timeout = HeaderValue::from_str(&timeout).map_err(|error| error.to_string())?;
+    request.headers_mut().entry("grpc-timeout").or_insert(timeout);
 
-/// Returns the scheme and the host of requests. etcd takes the user from a client's certificate only with `https`.
-pub(crate) fn origin(connector: &Connector, address: SocketAddr) -> Uri {
-    let scheme = if connector.has_tls() { "https" } else { "http" };
-    let origin = format!("{scheme}://{}", connector.host(address));
-    origin.parse().expect("an address or a DNS name is a valid authority")
-}
-
-impl UnaryConnection {
-    pub fn new(connector: Connector, address: SocketAddr) -> Self {
-        Self { origin: origin(&connector, address), connector, address, sender: Arc::default() }
-    }
-
-    /// Calls the method at `path`. A failure of the connection is reported as `Unavailable`.
-    pub async fn call<B: Message + Default>(
-        &self,
-        path: &'static str,
-        request: tonic::Request<impl Message>,
-    ) -> Result<B, Status> {
-        let (metadata, _, message) = request.into_parts();
-        let mut uri = self.origin.clone().into_parts();
-        uri.path_and_query = Some(PathAndQuery::from_static(path));
-        let mut head = Request::new(());
-        *head.method_mut() = Method::POST;
-        *head.uri_mut() = Uri::from_parts(uri).expect("the origin has a scheme and a host");
-        *head.headers_mut() = metadata.into_headers();
-        head.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
-        head.headers_mut().insert(TE, HeaderValue::from_static("trailers"));
-        let response = self.send(head, frame(&message)?).await?;
-        let message = receive(response).await?;
-        B::decode(message).map_err(|error| Status::internal(error.to_string()))
-    }
-
-    /// Queues the headers and the body together, so that they leave in one packet.
-    async fn send(&self, head: Request<()>, body: Bytes) -> Result<ResponseFuture, Status> {
-        let mut kept = self.sender.lock().await;
-        let is_open = match &mut *kept {
-            Some(sender) => poll_fn(|context| sender.poll_ready(context)).await.is_ok(),
-            None => false,
-        };
-        let sender = match &mut *kept {
-            Some(sender) if is_open => sender,
-            closed => closed.insert(self.open().await?),
-        };
-        let (response, mut stream) = sender.send_request(head, false).map_err(unanswered)?;
-        stream.send_data(body, true).map_err(broken)?;
-        Ok(response)
-    }
-
-    async fn open(&self) -> Result<SendRequest<Bytes>, Status> {
-        let socket = self.connector.connect(self.address).await.map_err(broken)?;
-        let (reader, writer) = tokio::io::split(socket);
-        let (sender, connection) = Builder::new()
-            .enable_push(false)
-            .initial_window_size(WINDOW_BYTES)
-            .initial_connection_window_size(WINDOW_BYTES)
-            .handshake(tokio::io::join(reader, LatePong::new(writer)))
-            .await
-            .map_err(broken)?;
-        // The task ends when the last clone and the last call are dropped.
-        tokio::spawn(connection);
-        Ok(sender)
-    }
-}
-
-fn broken(error: impl ToString) -> Status {
-    Status::unavailable(error.to_string())
-}
-
-/// Returns whether an error before the headers of the answer proves that the server has not processed the call.
-///
-/// A server has not processed a refused stream, nor one above the last stream of its GOAWAY (RFC 9113, 8.7). h2 gives
-/// an orderly GOAWAY only to such streams.
-pub(crate) fn is_unprocessed(error: &h2::Error) -> bool {
-    let harmless = if error.is_go_away() { Reason::NO_ERROR } else { Reason::REFUSED_STREAM };
-    error.is_remote() && error.reason() == Some(harmless)
-}
-
-/// The source of a status for a call that the server has not processed. No status that a server sends has a source.
-#[derive(Debug, thiserror::Error)]
-#[error("the server did not accept the request")]
-pub(crate) struct Unprocessed;
-
-/// Converts an error before the headers of the answer.
-fn unanswered(error: h2::Error) -> Status {
-    let mut status = broken(&error);
-    if is_unprocessed(&error) {
-        status.set_source(Arc::new(Unprocessed));
-    }
-    status
-}
-
-fn frame(message: &impl Message) -> Result<Bytes, Status> {
-    let length = message.encoded_len();
-    let mut frame = Vec::with_capacity(1 + size_of::<u32>() + length);
-    frame.put_u8(UNCOMPRESSED);
-    frame.put_u32(length.try_into().map_err(|_| Status::out_of_range("the request is too large"))?);
-    message.encode(&mut frame).expect("a vector grows as needed");
-    Ok(frame.into())
-}
-
-/// Returns the only message of an answer, if the server has ended the call with the status `Ok`.
-async fn receive(response: ResponseFuture) -> Result<Bytes, Status> {
+    let broken = |error: h2::Error| error.to_string();
+    let (response, mut stream) = sender.send_request(request, false).map_err(unanswered)?;
+    stream.send_data(call.frame, true).map_err(broken)?;
     let (head, mut stream) = response.await.map_err(unanswered)?.into_parts();
+
     let mut body = Vec::new();
     while let Some(chunk) = stream.data().await {
         let chunk = chunk.map_err(broken)?;
         stream.flow_control().release_capacity(chunk.len()).map_err(broken)?;
         body.extend_from_slice(&chunk);
         if body.len() > ANSWER_LIMIT_BYTES {
-            return Err(Status::out_of_range("the answer is too large"));
+            return Err(TOO_LONG.to_owned());
         }
     }
 
     // An answer without a message may have its status in the headers.
-    let trailers = stream.trailers().await.map_err(broken)?.unwrap_or(head.headers);
-    match Status::from_header_map(&trailers) {
-        Some(status) if status.code() == Code::Ok => {}
-        Some(status) => return Err(status),
-        None => {
-            let why = format!("the answer has no status of gRPC; that of HTTP is {}", head.status);
-            return Err(Status::unknown(why));
-        }
+    let mut metadata = head.headers;
+    metadata.extend(stream.trailers().await.map_err(broken)?.unwrap_or_default());
+    let number = metadata.get("grpc-status").and_then(|code| code.to_str().ok()?.parse().ok());
+    match number.map(|number| ServerAnswer::grpc_status(number).unwrap_or(UNKNOWN_STATUS)) {
+        Some(ServerAnswer::GRPC_OK) => success(&call.method, &body, metadata),
+        Some(status) => Ok(failure(status, metadata)),
+        None => Err(format!("the answer has no status of gRPC; that of HTTP is {}", head.status)),
     }
+}
 
-    let body = Bytes::from(body);
-    // A message begins with one byte that says whether it is compressed, and four bytes of length.
-    match body.split_first_chunk::<5>() {
-        Some((&[UNCOMPRESSED, ref length @ ..], message))
-            if u32::from_be_bytes(*length) as usize == message.len() =>
-        {
-            Ok(body.slice_ref(message))
-        }
-        _ => Err(Status::internal("the answer is not one uncompressed message")),
+/// Describes an error before the headers of the answer.
+fn unanswered(error: h2::Error) -> String {
+    if is_unprocessed(&error) { NOT_PROCESSED.to_owned() } else { error.to_string() }
+}
+
+fn success(
+    method: &MethodDescriptor,
+    body: &[u8],
+    headers: HeaderMap,
+) -> Result<ServerAnswer, String> {
+    let frames = frames(body).ok_or("the answer ends within a message")?;
+    if frames.len() != 1 && !method.is_server_streaming() {
+        return Err(format!("the answer has {} messages instead of one", frames.len()));
     }
+    let coding = headers.get("grpc-encoding").and_then(|name| name.to_str().ok());
+    let answer = match join_messages(&method.output(), &frames, coding.unwrap_or_default()) {
+        Ok(answer) => answer,
+        Err(why) if why == TOO_LONG => return Err(why),
+        Err(why) => ServerAnswer { unreadable: Some(why), ..ServerAnswer::default() },
+    };
+    Ok(ServerAnswer { status: ServerAnswer::GRPC_OK, headers, is_whole: true, ..answer })
+}
+
+/// Returns the body of an answer with these messages. The size limit holds for all of them together.
+fn join_messages(
+    output: &MessageDescriptor,
+    frames: &[(u8, &[u8])],
+    coding: &str,
+) -> Result<ServerAnswer, String> {
+    let mut joined = json::JoinedMessages::new(output);
+    let mut left_bytes = ANSWER_LIMIT_BYTES;
+    for (flag, bytes) in frames {
+        let message = unpack(if *flag == UNCOMPRESSED { "" } else { coding }, bytes, left_bytes)?;
+        left_bytes -= message.len();
+        joined.add(output, &message)?;
+    }
+    let json::JoinedMessages { json, overwritten } = joined;
+    Ok(ServerAnswer {
+        text: Some(json.to_string()),
+        json: Some(json),
+        overwritten,
+        ..ServerAnswer::default()
+    })
+}
+
+fn failure(status: u16, headers: HeaderMap) -> ServerAnswer {
+    let encoded = headers.get("grpc-message").map(|text| text.as_bytes()).unwrap_or_default();
+    let text = Some(percent_decode(encoded).decode_utf8_lossy().into_owned());
+    ServerAnswer { status, headers, text, is_whole: true, ..ServerAnswer::default() }
+}
+
+/// Splits a body into its messages, each with the first byte of its frame.
+fn frames(mut body: &[u8]) -> Option<Vec<(u8, &[u8])>> {
+    let mut frames = Vec::new();
+    while let Some((flag, rest)) = body.split_first() {
+        let (length, rest) = rest.split_first_chunk()?;
+        let (message, rest) = rest.split_at_checked(u32::from_be_bytes(*length) as usize)?;
+        frames.push((*flag, message));
+        body = rest;
+    }
+    Some(frames)
 }

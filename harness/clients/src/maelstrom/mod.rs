@@ -29,7 +29,7 @@ mod service;
 
 use faults::Capability;
 use recording::ring;
-use records::messages::Format;
+use records::messages::MessageFormat;
 use records::values::exit::Failure;
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
@@ -142,7 +142,7 @@ fn profile() -> Profile {
         nodes: NodeProfile {
             // Maelstrom numbers its nodes from 0, and some programs rely on that. The bridge translates.
             names: Some(records::plan::built_in::MAELSTROM_NAMES),
-            messages: Some(Format { describe: messages::describe, is_counted: true }),
+            messages: Some(MessageFormat { describe: messages::describe, is_counted: true }),
             protocol_marks: Box::new(|token| Some(bridge::marks(token))),
             ..NodeProfile::default()
         },

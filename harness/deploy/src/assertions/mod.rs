@@ -14,7 +14,7 @@ pub(crate) use library::LIBRARY;
 pub use library::LibraryWatch;
 pub use tail::{LINE_LIMIT_BYTES, Tail};
 
-use super::Settings;
+use super::DeploySettings;
 use super::launcher::assertion_file;
 use faults::disk::Confined;
 use history::NodeId;
@@ -22,7 +22,7 @@ use records::{ASSERTIONS_VARIABLE, RunFolder};
 use std::io::{self, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use systems::compose::Container;
+use systems::compose::ComposeContainer;
 
 /// The name of the file for an SDK, in a folder that holds nothing but the files of one writer.
 pub(crate) const SDK_FILE: &str = "local.jsonl";
@@ -36,7 +36,10 @@ pub(crate) const STOP_FAULTS: &str = "stop-faults";
 pub const GAP_KEY: &str = "harness_gap";
 
 /// Returns the name of each node or container that will be started, its node, and the file to which its SDK writes.
-pub fn writers(settings: &Settings, folder: &RunFolder) -> Vec<(String, Option<NodeId>, PathBuf)> {
+pub fn writers(
+    settings: &DeploySettings,
+    folder: &RunFolder,
+) -> Vec<(String, Option<NodeId>, PathBuf)> {
     let system = &*settings.system;
     let Some(project) = &system.profile().nodes.containers else {
         let nodes = settings.nodes.iter();
@@ -48,9 +51,10 @@ pub fn writers(settings: &Settings, folder: &RunFolder) -> Vec<(String, Option<N
     };
 
     let containers = project.services.iter().flat_map(|(name, service)| {
-        (1..=service.replicas).map(move |replica| Container { service: name.clone(), replica })
+        (1..=service.replicas)
+            .map(move |replica| ComposeContainer { service: name.clone(), replica })
     });
-    let describe = |container: Container| {
+    let describe = |container: ComposeContainer| {
         let node = project
             .nodes
             .iter()

@@ -12,7 +12,7 @@ use records::values::exit::Failure;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, Instant};
-use systems::compose::{Container, Project};
+use systems::compose::{ComposeContainer, Project};
 
 /// How long Compose may take. The images are present, but the engine may copy much of them into volumes.
 const CREATION_LIMIT: Duration = Duration::from_secs(600);
@@ -91,7 +91,7 @@ fn compose_failure(problem: &str, log: &Path) -> Failure {
 pub(super) fn find(
     docker: &Docker,
     layout: &Layout,
-) -> Result<BTreeMap<Container, Inspected>, String> {
+) -> Result<BTreeMap<ComposeContainer, Inspected>, String> {
     let filter = format!("label={}={}", labels::RUN, layout.name);
     let ids = docker.call(&["ps", "--all", "--quiet", "--filter", &filter])?;
 
@@ -99,18 +99,19 @@ pub(super) fn find(
         let label = |name: &str| inspected.config.labels.get(&format!("com.docker.compose.{name}"));
         let service = label("service")?.clone();
         let replica = label("container-number")?.parse().ok()?;
-        Some((Container { service, replica }, inspected))
+        Some((ComposeContainer { service, replica }, inspected))
     };
 
     let inspected = docker.inspect(&ids.lines().collect::<Vec<_>>())?;
-    let found: BTreeMap<Container, Inspected> =
+    let found: BTreeMap<ComposeContainer, Inspected> =
         inspected.into_iter().filter_map(identify).collect();
     if found.keys().eq(layout.addresses.keys()) {
         return Ok(found);
     }
 
-    let names =
-        |all: Vec<&Container>| all.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ");
+    let names = |all: Vec<&ComposeContainer>| {
+        all.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
+    };
     let created = names(found.keys().collect());
     let wanted = names(layout.addresses.keys().collect());
     Err(format!(
@@ -122,7 +123,7 @@ pub(super) fn find(
 pub(super) fn check_networks(
     project: &Project,
     layout: &Layout,
-    found: &BTreeMap<Container, Inspected>,
+    found: &BTreeMap<ComposeContainer, Inspected>,
 ) -> Result<(), Failure> {
     let is_ours = |name: &str| {
         name == "none" || layout.networks.keys().any(|key| layout.name_of(key) == name)
@@ -146,7 +147,7 @@ pub(super) fn check_networks(
 /// Refuses a container that could write to a file of the user, because Compose has kept the user's own entry.
 pub(super) fn check_mounts(
     project: &Project,
-    found: &BTreeMap<Container, Inspected>,
+    found: &BTreeMap<ComposeContainer, Inspected>,
 ) -> Result<(), Failure> {
     for (container, inspected) in found {
         let is_writable = |target: &Path| {
@@ -176,7 +177,7 @@ pub(super) fn adjust(
     docker: &Docker,
     project: &Project,
     layout: &Layout,
-    found: &BTreeMap<Container, Inspected>,
+    found: &BTreeMap<ComposeContainer, Inspected>,
 ) -> Result<(), String> {
     let restarting =
         found.values().filter(|container| container.host_config.restart_policy.restarts());
@@ -186,7 +187,7 @@ pub(super) fn adjust(
     }
     let replicas =
         found.iter().filter(|(container, _)| project.services[&container.service].replicas > 1);
-    let reconnect_replica = |(container, inspected): (&Container, &Inspected)| {
+    let reconnect_replica = |(container, inspected): (&ComposeContainer, &Inspected)| {
         reconnect(docker, project, layout, container, inspected)
     };
     super::side_by_side(replicas, reconnect_replica).into_iter().collect()
@@ -197,7 +198,7 @@ fn reconnect(
     docker: &Docker,
     project: &Project,
     layout: &Layout,
-    container: &Container,
+    container: &ComposeContainer,
     inspected: &Inspected,
 ) -> Result<(), String> {
     for key in layout.addresses[container].keys() {

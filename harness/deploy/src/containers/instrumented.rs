@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use systems::compose::Container;
+use systems::compose::ComposeContainer;
 
 const REPLACEMENT: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/voidstar.so"));
 /// What the versions of `docker cp` say if a container lacks the file.
@@ -26,9 +26,9 @@ const ABSENT: [&str; 3] = ["could not find the file", "no such container:path", 
 /// Returns the services whose containers have the library.
 pub(super) fn services(
     docker: &Docker,
-    found: &BTreeMap<Container, Inspected>,
+    found: &BTreeMap<ComposeContainer, Inspected>,
 ) -> Result<BTreeSet<String>, Failure> {
-    let service_if_instrumented = |(container, inspected): (&Container, &Inspected)| {
+    let service_if_instrumented = |(container, inspected): (&ComposeContainer, &Inspected)| {
         let source = format!("{}:{LIBRARY}", inspected.id);
         // Unlike `exec`, a copy works on a container that has not started.
         match docker.call(&["cp", "--follow-link", &source, "-"]) {

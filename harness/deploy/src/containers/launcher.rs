@@ -13,7 +13,7 @@ use super::supervision::ProjectSupervisor;
 use crate::assertions::STOP_FAULTS;
 use crate::launcher::{
     Abilities, DiskSet, EntryPoint, ExitHook, ExitStatus, FaultCommands, Inspection, LaunchError,
-    Launcher, Location, NodeClocks, NodeCommands, NodeSignal, ProcessExit, Services, Step,
+    LaunchStep, Launcher, Location, NodeClocks, NodeCommands, NodeSignal, ProcessExit, Services,
     Variants,
 };
 use crate::supervisor::{Spawn, evidence};
@@ -347,7 +347,7 @@ impl Launcher for Arc<ContainerLauncher> {
     }
 
     /// The container has its own command and network, so both arguments are ignored.
-    fn start(&self, _: &dyn System, spec: &NodeSpec, _: Step) -> Result<i32, LaunchError> {
+    fn start(&self, _: &dyn System, spec: &NodeSpec, _: LaunchStep) -> Result<i32, LaunchError> {
         tracing::debug!(node = %spec.node, "starting a node");
         self.start_container(self.index(spec.node)?)
     }

@@ -5,7 +5,7 @@ use mechanisms::packets::Subnet;
 use records::values::exit::Failure;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
-use systems::compose::{Container, Project};
+use systems::compose::{ComposeContainer, Project};
 
 /// The networks and containers of one run.
 #[derive(Debug)]
@@ -15,7 +15,7 @@ pub(super) struct Layout {
     /// By the key of the network in the file.
     pub(super) networks: BTreeMap<String, Network>,
     /// The address of every container in each of its networks.
-    pub(super) addresses: BTreeMap<Container, BTreeMap<String, Ipv4Addr>>,
+    pub(super) addresses: BTreeMap<ComposeContainer, BTreeMap<String, Ipv4Addr>>,
 }
 
 /// A network of the run.
@@ -43,7 +43,8 @@ impl Layout {
         neighbours: Neighbours<'_>,
     ) -> Result<Self, Failure> {
         let replicas = project.services.iter().flat_map(|(name, service)| {
-            (1..=service.replicas).map(|replica| Container { service: name.clone(), replica })
+            (1..=service.replicas)
+                .map(|replica| ComposeContainer { service: name.clone(), replica })
         });
         let addresses = replicas.map(|container| (container, BTreeMap::new())).collect();
         let name = format!("harness-{:012x}", random & 0xffff_ffff_ffff);
@@ -105,7 +106,7 @@ impl Layout {
     pub(super) fn endpoint_options(
         &self,
         project: &Project,
-        container: &Container,
+        container: &ComposeContainer,
         key: &str,
         alias_option: &str,
     ) -> Vec<String> {
@@ -116,20 +117,24 @@ impl Layout {
 
     /// Returns the address of a container's name server, where the switch says that no name exists. The engine answers
     /// for the names of containers, and would pass others on to the machine's own resolver, outside the test's network.
-    pub(super) fn name_server(&self, container: &Container) -> Option<Ipv4Addr> {
+    pub(super) fn name_server(&self, container: &ComposeContainer) -> Option<Ipv4Addr> {
         let first_network = self.addresses.get(container)?.keys().next()?;
         Some(self.networks[first_network].gateway)
     }
 
     /// Returns the engine's name of a container. Both versions of Compose number the replicas in this way.
-    pub(super) fn container_name(&self, project: &Project, container: &Container) -> String {
+    pub(super) fn container_name(&self, project: &Project, container: &ComposeContainer) -> String {
         let separator = if project.compose.is_legacy { "_" } else { "-" };
         [self.name.as_str(), &container.service, &container.replica.to_string()].join(separator)
     }
 }
 
 /// Returns the names by which a container is known in a network when Compose starts it without the harness.
-pub(super) fn aliases(project: &Project, container: &Container, network: &str) -> Vec<String> {
+pub(super) fn aliases(
+    project: &Project,
+    container: &ComposeContainer,
+    network: &str,
+) -> Vec<String> {
     let name = &container.service;
     let service = &project.services[&container.service];
     let replica = container.replica.to_string();

@@ -47,7 +47,7 @@ pub use volumes::disk_obstacle;
 
 use super::launcher::OnWait;
 use super::supervisor::Supervisor;
-use super::{Clock, Deployment, Inner, Settings, side_by_side};
+use super::{Clock, DeploySettings, Deployment, Inner, side_by_side};
 use history::NodeId;
 use records::values::exit::Failure;
 use startup::Startup;
@@ -64,7 +64,7 @@ const STEP_LIMIT: Duration = Duration::from_secs(300);
 pub(super) fn start(
     project: &Project,
     supervisor: Supervisor,
-    settings: Settings,
+    settings: DeploySettings,
     clock: Clock,
     on_wait: OnWait<'_>,
 ) -> Result<Deployment, Failure> {

@@ -12,7 +12,7 @@ use crate::assertions::{self, LIBRARY, SDK_FILE, STOP_FAULTS, STOP_FAULTS_VARIAB
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use systems::compose::{Container, Project, Service};
+use systems::compose::{ComposeContainer, ComposeService, Project};
 
 /// Where every container finds its folder of the run.
 const SHARED_FOLDER: &str = container::Container::FOLDER;
@@ -52,7 +52,7 @@ impl Override<'_> {
     }
 
     /// Returns the entry that Compose merges into the user's definition of a service.
-    fn service(&self, name: &str, service: &Service) -> Value {
+    fn service(&self, name: &str, service: &ComposeService) -> Value {
         let mut entry = json!({
             "image": service.image,
             "labels": self.labels(),
@@ -63,7 +63,7 @@ impl Override<'_> {
             entry["environment"][variable] = json!(value);
         }
 
-        let first = Container { service: name.to_owned(), replica: 1 };
+        let first = ComposeContainer { service: name.to_owned(), replica: 1 };
         if service.container_name.is_some() {
             entry["container_name"] = json!(self.layout.container_name(self.project, &first));
         }
@@ -100,7 +100,7 @@ impl Override<'_> {
     }
 
     /// Returns the mounts of a service: its folder of the run, the user's files as read-only, and the replaced library.
-    fn mounts(&self, name: &str, service: &Service) -> Vec<Value> {
+    fn mounts(&self, name: &str, service: &ComposeService) -> Vec<Value> {
         let shared = self.shared.get(name).map(|path| path.to_string_lossy());
         let mut mounts = vec![json!({"type": "bind", "source": shared, "target": SHARED_FOLDER})];
         // An entry replaces the one with the same target.

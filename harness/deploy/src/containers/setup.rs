@@ -15,7 +15,7 @@ use crate::assertions::{self, STOP_FAULTS};
 use crate::launcher::{DiskSet, OnWait};
 use crate::supervisor::Supervisor;
 use crate::traffic::{self, Helper, Role, Traffic, Uplinks};
-use crate::{DeployError, Settings};
+use crate::{DeployError, DeploySettings};
 use history::NodeId;
 use parking_lot::Mutex;
 use records::values::exit::Failure;
@@ -28,7 +28,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
-use systems::compose::{Container, Project};
+use systems::compose::{ComposeContainer, Project};
 
 /// A project whose containers exist, and have not been started.
 pub(super) struct Created {
@@ -41,7 +41,7 @@ pub(super) struct Created {
 /// What all steps work from.
 struct Setup<'a> {
     project: &'a Project,
-    settings: &'a Settings,
+    settings: &'a DeploySettings,
     folder: RunFolder,
     owner: Owner,
     layout: Layout,
@@ -53,7 +53,7 @@ struct Setup<'a> {
 pub(super) fn create(
     project: &Project,
     supervisor: Supervisor,
-    settings: &Settings,
+    settings: &DeploySettings,
     hook_limit: Duration,
     on_wait: OnWait<'_>,
 ) -> Result<Created, Failure> {
@@ -164,7 +164,7 @@ impl Setup<'_> {
         supervisor: &ProjectSupervisor,
         mut file: Override<'_>,
         on_wait: OnWait<'_>,
-    ) -> Result<BTreeMap<Container, Inspected>, Failure> {
+    ) -> Result<BTreeMap<ComposeContainer, Inspected>, Failure> {
         let Self { project, folder, layout, .. } = self;
         let create = |file: &Override<'_>| {
             write_unmasked(&folder.compose_override(), &file.text())?;
@@ -181,7 +181,7 @@ impl Setup<'_> {
         create(&file)
     }
 
-    fn node_of(&self, container: &Container) -> Option<NodeId> {
+    fn node_of(&self, container: &ComposeContainer) -> Option<NodeId> {
         self.project
             .nodes
             .iter()
@@ -220,7 +220,7 @@ impl Setup<'_> {
 
     /// Connects the uplinks to the packet network, with the role, addresses and names of each container.
     fn traffic(&self, uplinks: Uplinks) -> Result<Arc<dyn Traffic>, Failure> {
-        let describe = |(container, addresses): (&Container, &BTreeMap<String, _>)| {
+        let describe = |(container, addresses): (&ComposeContainer, &BTreeMap<String, _>)| {
             let role = match self.node_of(container) {
                 Some(node) => Role::Node(node),
                 None if self.project.client_service.as_ref() == Some(&container.service) => {
@@ -254,7 +254,7 @@ impl Setup<'_> {
         }
         let mut shared = BTreeMap::new();
         for (name, service) in &self.project.services {
-            let first = Container { service: name.clone(), replica: 1 };
+            let first = ComposeContainer { service: name.clone(), replica: 1 };
             let mut path = self.folder.container_assertions(&first.to_string());
             if service.replicas > 1 {
                 // Replicas mount one link, which the launcher points at the replica that starts.
@@ -306,7 +306,11 @@ impl Setup<'_> {
         Ok(folders)
     }
 
-    fn container(&self, container: &Container, inspected: &Inspected) -> container::Container {
+    fn container(
+        &self,
+        container: &ComposeContainer,
+        inspected: &Inspected,
+    ) -> container::Container {
         let name = container.to_string();
         let node = self.node_of(container);
         container::Container {
@@ -324,7 +328,7 @@ impl Setup<'_> {
     }
 
     /// Returns a container's hooks, with the options that put a `pre_start` hook into the container's networks.
-    fn hooks(&self, container: &Container, inspected: &Inspected) -> Hooks {
+    fn hooks(&self, container: &ComposeContainer, inspected: &Inspected) -> Hooks {
         let Self { project, layout, .. } = self;
         let service = &project.services[&container.service];
         let mut provisions = service.provisions.clone();
@@ -365,12 +369,12 @@ impl Setup<'_> {
     }
 
     /// Returns what the launcher must know of each container, in the order of `found`.
-    fn wiring(&self, found: &BTreeMap<Container, Inspected>) -> Vec<LaunchDetails> {
+    fn wiring(&self, found: &BTreeMap<ComposeContainer, Inspected>) -> Vec<LaunchDetails> {
         let replicated = self.project.services.iter().filter(|(_, service)| service.replicas > 1);
         let links: BTreeMap<_, _> = replicated
             .map(|(name, _)| (name, Arc::new(Mutex::new(self.folder.replica_link(name)))))
             .collect();
-        let wire = |(container, inspected): (&Container, &Inspected)| {
+        let wire = |(container, inspected): (&ComposeContainer, &Inspected)| {
             let addresses = self.layout.addresses[container].iter();
             LaunchDetails {
                 stop_signal: inspected

@@ -24,8 +24,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use systems::compose::{
-    Attachment, Condition, Container, Hook, Mount, MountSource, Network, Project, Provisions,
-    Service, Volume,
+    Attachment, ComposeContainer, ComposeMount, ComposeNetwork, ComposeService, Condition, Hook,
+    MountSource, Project, Provisions, Volume,
 };
 
 const LIMIT: Duration = Duration::from_secs(60);
@@ -33,13 +33,13 @@ const LIMIT: Duration = Duration::from_secs(60);
 /// Returns a project of three nodes, `db` and two replicas of `peer`, and of `init` and `app`, which wait in turn.
 fn project() -> Project {
     let service = |replicas, volumes: &[&str], after: Option<(&str, Condition)>| {
-        let mount = |key: &&str| Mount {
+        let mount = |key: &&str| ComposeMount {
             source: MountSource::Volume((*key).to_owned()),
             target: format!("/{key}"),
             is_read_only: false,
             label: None,
         };
-        Service {
+        ComposeService {
             replicas,
             networks: [("net".to_owned(), Attachment::default())].into(),
             mounts: volumes.iter().map(mount).collect(),
@@ -47,11 +47,11 @@ fn project() -> Project {
                 .map(|(name, condition)| (name.to_owned(), condition))
                 .into_iter()
                 .collect(),
-            ..Service::default()
+            ..ComposeService::default()
         }
     };
 
-    let db = Service {
+    let db = ComposeService {
         container_name: Some("main".to_owned()),
         protected: vec![systems::compose::ProtectedMount {
             source: "/mine".into(),
@@ -60,7 +60,8 @@ fn project() -> Project {
         }],
         ..service(1, &["data", "theirs", "nfs"], None)
     };
-    let init = Service { is_one_shot: true, ..service(1, &[], Some(("peer", Condition::Healthy))) };
+    let init =
+        ComposeService { is_one_shot: true, ..service(1, &[], Some(("peer", Condition::Healthy))) };
     let app = service(1, &[], Some(("init", Condition::Completed)));
     let services =
         [("app", app), ("db", db), ("init", init), ("peer", service(2, &["both"], None))];
@@ -75,11 +76,14 @@ fn project() -> Project {
     let mut project = Project::default();
     project.services = services.map(|(name, service)| (name.to_owned(), service)).into();
     project.volumes = volumes.map(|(name, volume)| (name.to_owned(), volume)).into();
-    project
-        .networks
-        .insert("net".to_owned(), Network { name: "shop".to_owned(), ..Network::default() });
+    project.networks.insert(
+        "net".to_owned(),
+        ComposeNetwork { name: "shop".to_owned(), ..ComposeNetwork::default() },
+    );
     for (node, service, replica) in [(1, "db", 1), (2, "peer", 1), (3, "peer", 2)] {
-        project.nodes.insert(NodeId(node), Container { service: service.to_owned(), replica });
+        project
+            .nodes
+            .insert(NodeId(node), ComposeContainer { service: service.to_owned(), replica });
     }
 
     project

@@ -46,7 +46,7 @@ impl Deployment {
     /// Returns the node's current identity as a member. Each replacement of a node is a new member.
     #[must_use]
     pub fn member(&self, node: NodeId) -> Member {
-        Member { node, life: self.inner.incarnation(node) }
+        Member { node, incarnation: self.inner.incarnation(node) }
     }
 
     /// Records that the node is about to be removed. The node may exit on its own once it learns of
@@ -152,7 +152,7 @@ fn incarnation_after(node: NodeId, incarnation: u32) -> Result<u32, DeployError>
     if incarnation < INCARNATIONS {
         Ok(incarnation + 1)
     } else {
-        Err(DeployError::NoMoreLives { node, lives: INCARNATIONS })
+        Err(DeployError::NoMoreLives { node, incarnations: INCARNATIONS })
     }
 }
 
@@ -521,11 +521,11 @@ mod tests {
     fn views(told: &[(u64, bool, u64, bool)]) -> Views {
         let address = ([127, 0, 0, 1], 1).into();
         let view = |(number, &(term, leads, configured, settled))| AdministratorView {
-            member: Member { node: NodeId(number), life: 0 },
+            member: Member { node: NodeId(number), incarnation: 0 },
             leads,
             term,
             leader: None,
-            voters: vec![Member { node: NodeId(number), life: 0 }],
+            voters: vec![Member { node: NodeId(number), incarnation: 0 }],
             learners: Vec::new(),
             configured,
             settled,
@@ -563,7 +563,7 @@ mod tests {
     #[test]
     fn an_older_configuration_is_no_news_but_the_same_one_is() {
         let of = |index: u64, node: u16| {
-            let voters = vec![Member { node: NodeId(node), life: 0 }];
+            let voters = vec![Member { node: NodeId(node), incarnation: 0 }];
             Members { index, voters, learners: Vec::new() }
         };
         assert!(
@@ -595,7 +595,7 @@ mod tests {
 
     #[test]
     fn several_voters_leave_in_one_change_and_learners_one_by_one() {
-        let member = |node| Member { node: NodeId(node), life: 0 };
+        let member = |node| Member { node: NodeId(node), incarnation: 0 };
         let members =
             Members { index: 1, voters: [1, 2, 3].map(member).into(), learners: vec![member(4)] };
         let next = |nodes: &[u16]| {

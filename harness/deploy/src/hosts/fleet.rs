@@ -4,7 +4,7 @@ use super::archive::Spool;
 use super::connection::{CALL_LIMIT, Call, Connection, Listener, TRANSFER_LIMIT};
 use super::protocol::{FromAgent, NodeRequest, OutputFile, Request};
 use crate::launcher::{ExitHook, ExitStatus, FileKind, LaunchError, ProcessExit, assertion_file};
-use crate::{Clock, HostRecord, NodeProcess, Settings};
+use crate::{Clock, DeploySettings, HostRecord, NodeProcess};
 use history::{Nanos, NodeId};
 use mechanisms::packets::MAIN_PART;
 use parking_lot::{Condvar, Mutex};
@@ -81,7 +81,7 @@ impl Fleet {
     /// agents.
     pub(super) fn new(
         connections: Vec<Arc<Connection>>,
-        settings: &Settings,
+        settings: &DeploySettings,
         clock: &Clock,
     ) -> Result<Arc<Self>, Failure> {
         let folder =

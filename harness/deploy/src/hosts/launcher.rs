@@ -5,10 +5,10 @@ use super::fleet::{Fleet, Host};
 use super::paths;
 use super::protocol::{Audited, NodeRequest, PortableSpec, Request};
 use crate::launcher::{
-    Abilities, ExitHook, ExitStatus, Fetcher, FileKind, Hosts, Inspection, LaunchError, Launcher,
-    NodeCommands, NodeDisks, NodeSignal, ReadyCheck, Step,
+    Abilities, ExitHook, ExitStatus, Fetcher, FileKind, Hosts, Inspection, LaunchError, LaunchStep,
+    Launcher, NodeCommands, NodeDisks, NodeSignal, ReadyCheck,
 };
-use crate::{DeployError, HostRecord, NodeProcess, Settings};
+use crate::{DeployError, DeploySettings, HostRecord, NodeProcess};
 use faults::clock::{ClockReading, Skew};
 use faults::disk::{DiskCommand, DiskReply, FlippedBit, Sightings, TruncatedFile, WatchCommand};
 use faults::{Clocks, CommandCall, CpuShare, EnvironmentError, ProcessState, ProcessUsage};
@@ -34,7 +34,11 @@ pub(super) struct HostLauncher {
 }
 
 impl HostLauncher {
-    pub(super) fn new(fleet: Arc<Fleet>, network: Arc<PacketNetwork>, settings: &Settings) -> Self {
+    pub(super) fn new(
+        fleet: Arc<Fleet>,
+        network: Arc<PacketNetwork>,
+        settings: &DeploySettings,
+    ) -> Self {
         Self { fleet, network, has_disks: settings.has_disks }
     }
 
@@ -58,7 +62,7 @@ impl Launcher for HostLauncher {
         self.fleet.on_exit.get_or_init(|| hook);
     }
 
-    fn start(&self, _: &dyn System, spec: &NodeSpec, step: Step) -> Result<i32, LaunchError> {
+    fn start(&self, _: &dyn System, spec: &NodeSpec, step: LaunchStep) -> Result<i32, LaunchError> {
         self.fleet.ask(spec.node, NodeRequest::Start(spec.into(), step))
     }
 

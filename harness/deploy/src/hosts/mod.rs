@@ -47,7 +47,7 @@ pub use protocol::HostFacts;
 pub use survey::survey;
 
 use super::launcher::{FileKind, OnWait};
-use super::{Clock, DeployError, Deployment, Settings, traffic};
+use super::{Clock, DeployError, DeploySettings, Deployment, traffic};
 use fleet::Fleet;
 use launcher::HostLauncher;
 use mechanisms::packets::{Layout, PacketNetwork};
@@ -62,7 +62,7 @@ use systems::Addressing;
 /// If the start fails, this fetches the nodes' files and leaves the hosts.
 pub(super) fn start(
     setup: &HostSetup,
-    settings: Settings,
+    settings: DeploySettings,
     clock: Clock,
     on_wait: OnWait<'_>,
 ) -> Result<Deployment, Failure> {
@@ -104,7 +104,7 @@ fn failure_with_host(fleet: &Fleet, error: DeployError) -> Failure {
 }
 
 /// Joins all machines by one packet network, and lets the agents prepare for their nodes.
-fn join(fleet: &Arc<Fleet>, settings: &Settings) -> Result<Arc<PacketNetwork>, Failure> {
+fn join(fleet: &Arc<Fleet>, settings: &DeploySettings) -> Result<Arc<PacketNetwork>, Failure> {
     let failed = |error: &dyn std::fmt::Display| {
         Failure::environment(format!("the network between the hosts cannot start: {error}"))
     };
@@ -152,7 +152,7 @@ fn wildcard_address(ports: &[SocketAddr]) -> Result<IpAddr, Failure> {
 fn deploy_on_agents(
     fleet: &Arc<Fleet>,
     layout: &Layout,
-    settings: &Settings,
+    settings: &DeploySettings,
 ) -> Result<(), Failure> {
     let has_disks = settings.has_disks;
     let secrets = settings.system.secrets_for_hosts(&settings.typed_secrets);

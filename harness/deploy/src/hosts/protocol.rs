@@ -4,7 +4,7 @@
 //! frame = message_length:u32 bytes_length:u32 message:JSON bytes
 //! ```
 
-use crate::launcher::{ExitStatus, FileKind, NodeSignal, Step};
+use crate::launcher::{ExitStatus, FileKind, LaunchStep, NodeSignal};
 use crate::leak::Leak;
 use faults::CpuShare;
 use faults::clock::Skew;
@@ -114,7 +114,7 @@ pub(super) enum NodeRequest {
         in_data: bool,
     },
     WriteCertificates(PortableSpec, Vec<NodeFile>),
-    Start(PortableSpec, Step),
+    Start(PortableSpec, LaunchStep),
     AwaitReady(i32, Duration),
     RunReadyCommand(PortableSpec),
     RunFaultCommand(PortableSpec, faults::CommandCall, Option<std::net::IpAddr>),

@@ -75,7 +75,7 @@ fn with_options(
 
 /// Converts `[ssh://][user@]host[:port]` to arguments.
 fn jump_host(jump: &str) -> Vec<String> {
-    let jump = jump.strip_prefix("ssh://").unwrap_or(jump);
+    let jump = jump.trim_prefix("ssh://");
     let (host, port) = jump.rsplit_once(':').filter(|(_, port)| !port.ends_with(']')).unzip();
     let host = host.unwrap_or(jump).replace(['[', ']'], "");
     port.map(|port| format!("-p{port}")).into_iter().chain(["--".to_owned(), host]).collect()

@@ -163,7 +163,7 @@ impl DiskSet {
 
             disks.connections.insert(*node, Mutex::new(connection));
             disks.mount_points.insert(*node, paths.data.clone());
-            let below = real.strip_prefix("/").unwrap_or(&real);
+            let below = real.trim_prefix("/");
             let folder = Path::new("/proc").join(pid.to_string()).join("root").join(below);
 
             // This makes the kernel ask the disk who owns its root. Until then the kernel assumes

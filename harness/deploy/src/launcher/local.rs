@@ -6,8 +6,8 @@ use super::disks::DiskSet;
 use super::fault_commands::FaultCommands;
 use super::side_logs::{FileSearch, NodeLog, SideLogs};
 use super::{
-    Abilities, ExitHook, ExitStatus, Inspection, LaunchError, Launcher, NodeCommands, NodeSignal,
-    Step, Variants, files,
+    Abilities, ExitHook, ExitStatus, Inspection, LaunchError, LaunchStep, Launcher, NodeCommands,
+    NodeSignal, Variants, files,
 };
 use crate::audit::audit;
 use crate::error::DeployError;
@@ -94,7 +94,12 @@ impl Launcher for LocalLauncher {
     }
 
     /// Spawns the node's command for `step` with the node's network, disk and clocks. Returns its process ID.
-    fn start(&self, system: &dyn System, spec: &NodeSpec, step: Step) -> Result<i32, LaunchError> {
+    fn start(
+        &self,
+        system: &dyn System,
+        spec: &NodeSpec,
+        step: LaunchStep,
+    ) -> Result<i32, LaunchError> {
         let node = spec.node;
         let no_such_node = || LaunchError::Refused(DeployError::NoSuchNode(node).to_string());
         let log = self.logs.get(&node).ok_or_else(no_such_node)?.clone();
@@ -128,7 +133,7 @@ impl Launcher for LocalLauncher {
             disk,
             confinement: self.confinement.clone(),
             is_held,
-            may_wrap_server: system.lifecycle().is_some() && step != Step::Prepare,
+            may_wrap_server: system.lifecycle().is_some() && step != LaunchStep::Prepare,
             restart_codes: restart_codes.unwrap_or_default().to_vec(),
         };
 

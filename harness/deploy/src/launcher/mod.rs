@@ -34,7 +34,7 @@ pub(super) use files::write_private;
 pub(super) use local::LocalLauncher;
 pub use location::{ClientsHost, EntryPoint, Location};
 pub(super) use machines::create_machines;
-pub use steps::Step;
+pub use steps::LaunchStep;
 pub(crate) use steps::{ReadyCheck, assertion_file};
 
 use super::error::DeployError;
@@ -60,7 +60,12 @@ pub trait Launcher: Send + Sync {
     fn on_exit(&self, hook: ExitHook);
 
     /// Runs a command of a node. Returns its process ID.
-    fn start(&self, system: &dyn System, spec: &NodeSpec, step: Step) -> Result<i32, LaunchError>;
+    fn start(
+        &self,
+        system: &dyn System,
+        spec: &NodeSpec,
+        step: LaunchStep,
+    ) -> Result<i32, LaunchError>;
 
     /// Waits for a process's ready line. If the process ends first, the error is
     /// [`LaunchError::Refused`] with a sentence fragment that says how.

@@ -8,14 +8,14 @@ use systems::{CommandOutput, Lifecycle, NodeCommand, NodeSpec, System};
 
 /// Which of its commands runs in the place of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Step {
+pub enum LaunchStep {
     /// The command of a system's file that comes before the first start.
     Prepare,
     Start,
     Restart,
 }
 
-impl Step {
+impl LaunchStep {
     /// Returns the command, as the machine that has the paths of `spec` runs it. `None` if there is nothing to prepare.
     pub(crate) fn command(self, system: &dyn System, spec: &NodeSpec) -> Option<NodeCommand> {
         let mut command = match (self, system.lifecycle()) {

@@ -80,7 +80,7 @@ impl Deployment {
         let read = watched.iter().find(|file| file.reads.is_read() || is_mapped(&file.path))?;
         // The data folder is `RUN/nodes/NODE/data`.
         let run = self.inner.settings.nodes.get(&node)?.data.ancestors().nth(3)?;
-        let path = read.path.strip_prefix(run).unwrap_or(&read.path).display();
+        let path = read.path.trim_prefix(run).display();
         let detail =
             format!("{node} changed {path} outside {{data}}, and it was read after a power loss");
         Some(LimitNote { time: read.spared, node: Some(node), limit: Limit::OutsideData, detail })

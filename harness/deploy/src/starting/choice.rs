@@ -4,7 +4,7 @@ use super::OnWait;
 use crate::launcher::LocalLauncher;
 use crate::settings::HostSetup;
 use crate::supervisor::{Mounts, Supervisor};
-use crate::{Clock, DeployError, Deployment, Settings, containers, hosts, traffic};
+use crate::{Clock, DeployError, DeploySettings, Deployment, containers, hosts, traffic};
 use records::values::exit::Failure;
 use systems::System;
 
@@ -14,7 +14,7 @@ pub fn mounts(system: &dyn System, hosts: Option<&HostSetup>) -> Option<Mounts> 
     hosts.is_none().then_some(if has_containers { Mounts::Shared } else { Mounts::Deferred })
 }
 
-impl Settings {
+impl DeploySettings {
     /// Returns whether the launcher notes when each part of a node's log was written.
     pub fn has_stamped_logs(&self) -> bool {
         self.hosts.is_some()
@@ -29,7 +29,7 @@ impl Deployment {
     /// Something cannot be started. Everything that had been started is killed.
     pub fn start(
         supervisor: Supervisor,
-        settings: Settings,
+        settings: DeploySettings,
         clock: Clock,
         on_wait: OnWait<'_>,
     ) -> Result<Self, Failure> {
@@ -46,13 +46,13 @@ impl Deployment {
     /// namespace.
     fn start_processes(
         supervisor: Supervisor,
-        settings: Settings,
+        settings: DeploySettings,
         clock: Clock,
         on_wait: OnWait<'_>,
     ) -> Result<Self, DeployError> {
         Self::launch(settings, clock, on_wait, |settings, running| {
             let traffic = traffic::start(settings, running)?;
-            let Settings { system, nodes, .. } = settings;
+            let DeploySettings { system, nodes, .. } = settings;
 
             let first_host = match (traffic.namespaces(), nodes.keys().next()) {
                 (Some(namespaces), Some(node)) => namespaces.handle(*node),

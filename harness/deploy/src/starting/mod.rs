@@ -23,13 +23,13 @@ mod snapshot_interval;
 
 pub use choice::mounts;
 pub(super) use restart::ActiveFaults;
-pub(super) use service::Services;
+pub(super) use service::ExitedServices;
 pub(super) use snapshot_interval::SnapshotIntervals;
 
-use super::launcher::{LaunchError, Launcher, OnWait, Step};
+use super::launcher::{LaunchError, LaunchStep, Launcher, OnWait};
 use super::process_log::ProcessLog;
 use super::traffic::{Running, Traffic};
-use super::{Clock, DeployError, Deployment, Inner, NodeProcess, Settings};
+use super::{Clock, DeployError, DeploySettings, Deployment, Inner, NodeProcess};
 use faults::disk::{StateCommand, WatchCommand};
 use history::NodeId;
 use parking_lot::Mutex;
@@ -50,10 +50,10 @@ impl Deployment {
     /// Starts all nodes with the launcher and the traffic that `create` returns, and waits until
     /// every node is ready.
     pub fn launch(
-        settings: Settings,
+        settings: DeploySettings,
         clock: Clock,
         on_wait: OnWait<'_>,
-        create: impl FnOnce(&Settings, Running) -> Result<Parts, DeployError>,
+        create: impl FnOnce(&DeploySettings, Running) -> Result<Parts, DeployError>,
     ) -> Result<Self, DeployError> {
         let inner = Inner::new(settings, clock, create)?;
         inner.prepare(on_wait)?;
@@ -68,9 +68,9 @@ impl Inner {
     /// `create` receives a function that lists the running nodes. Each exit is recorded in the process log, and
     /// removes the node's address from the traffic.
     pub(super) fn new<E>(
-        settings: Settings,
+        settings: DeploySettings,
         clock: Clock,
-        create: impl FnOnce(&Settings, Running) -> Result<Parts, E>,
+        create: impl FnOnce(&DeploySettings, Running) -> Result<Parts, E>,
     ) -> Result<Self, E> {
         let process_log = Arc::new(Mutex::new(ProcessLog::new(settings.node.token.clone(), clock)));
         let log_for_traffic = Arc::clone(&process_log);
@@ -122,7 +122,7 @@ impl Inner {
             std::thread::sleep(sandbox::FILE_TIME_ERROR * 2);
         }
         self.process_log.lock().restart_on(node, self.restart_codes(node));
-        self.spawn(node, Step::Start)
+        self.spawn(node, LaunchStep::Start)
     }
 
     /// Waits until the first process of every node is ready.
@@ -145,7 +145,7 @@ impl Inner {
     }
 
     /// Starts a node.
-    fn spawn(&self, node: NodeId, step: Step) -> Result<NodeProcess, DeployError> {
+    fn spawn(&self, node: NodeId, step: LaunchStep) -> Result<NodeProcess, DeployError> {
         let mut spec = self.spec(node)?;
         spec.settings.snapshot_every = self.snapshot_intervals.lock().next(node, &spec.settings);
         let process = self.launch_process(&spec, step)?;
@@ -160,7 +160,11 @@ impl Inner {
     }
 
     /// Runs a command in the place of a node.
-    fn launch_process(&self, spec: &NodeSpec, step: Step) -> Result<NodeProcess, DeployError> {
+    fn launch_process(
+        &self,
+        spec: &NodeSpec,
+        step: LaunchStep,
+    ) -> Result<NodeProcess, DeployError> {
         let node = spec.node;
         self.process_log.lock().starting(node, self.log(node)?);
         let pid = self.launcher.start(&*self.settings.system, spec, step)?;

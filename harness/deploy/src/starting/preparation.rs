@@ -5,7 +5,7 @@
 //! folder are written after it, because many servers create their data only in an empty folder.
 
 use super::OnWait;
-use crate::launcher::{LaunchError, NodeSignal, Step, write_private};
+use crate::launcher::{LaunchError, LaunchStep, NodeSignal, write_private};
 use crate::{DeployError, Inner, NodeProcess};
 use history::NodeId;
 use records::shared_folder;
@@ -59,7 +59,7 @@ impl Inner {
                 .write_certificates(lifecycle, spec, files)
                 .map_err(DeployError::Disk)?;
             if lifecycle.prepare(spec).is_some() {
-                running.push(self.launch_process(spec, Step::Prepare)?);
+                running.push(self.launch_process(spec, LaunchStep::Prepare)?);
             }
         }
         self.await_prepared(running, on_wait)?;

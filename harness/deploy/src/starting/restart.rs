@@ -5,7 +5,7 @@
 //! misses that limit, it is killed, which the verdict counts against the system. If the file claims no limit, the node
 //! has `start_limit`, and is never killed or accused.
 
-use crate::launcher::{NodeSignal, Step};
+use crate::launcher::{LaunchStep, NodeSignal};
 use crate::process_log::Intent;
 use crate::{DeployError, Deployment, Inner, KILL_LIMIT, NodeProcess};
 use faults::message::calls::forgetting_nodes;
@@ -255,7 +255,7 @@ impl Inner {
             Requester::ServiceManager => {}
             Requester::Fault => drop(faults),
         }
-        self.spawn(node, Step::Restart)
+        self.spawn(node, LaunchStep::Restart)
     }
 
     /// Returns whether a node has had the whole limit of a restart since `began`, without a fault.

@@ -3,13 +3,13 @@
 //! The sandbox has a supervisor and a packet network of its own, with the addresses and names of the live one. A server
 //! therefore runs with the command and the paths of its node. Its peers refuse all connections.
 
-use crate::launcher::{ExitStatus, LaunchError, Launcher, LocalLauncher, NodeSignal, Step};
+use crate::launcher::{ExitStatus, LaunchError, LaunchStep, Launcher, LocalLauncher, NodeSignal};
 use crate::process_log::RESTART_LIMIT;
 use crate::reads::{ReadWatch, unnoticed};
 use crate::supervisor::Supervisor;
 use crate::supervisor::confinement::{Confinement, SIGNAL_BASE};
 use crate::traffic::{self, Traffic};
-use crate::{Deployment, KILL_LIMIT, NodeProcess, Settings, logs};
+use crate::{DeploySettings, Deployment, KILL_LIMIT, NodeProcess, logs};
 use faults::PowerStep;
 use faults::disk::{Confined, StateCommand, StateReply, WatchCommand};
 use history::NodeId;
@@ -68,8 +68,12 @@ impl Sandbox {
         if let Some(why) = obstacle(&live) {
             return Err(Error::other(why));
         }
-        let mut settings =
-            Settings { calls: None, capture: None, slow_node: None, ..live.inner.settings.clone() };
+        let mut settings = DeploySettings {
+            calls: None,
+            capture: None,
+            slow_node: None,
+            ..live.inner.settings.clone()
+        };
         settings.nodes.values_mut().for_each(|paths| paths.log = folder.log.path());
         let traffic = traffic::start(&settings, Box::new(BTreeMap::new)).map_err(Error::other)?;
         let supervisor = Supervisor::start_own(is_embedded, None).map_err(Error::other)?;
@@ -157,7 +161,7 @@ impl Sandbox {
 
         let earlier_packets = self.packets();
         let own = spec.addresses.map(|fixed| fixed.own);
-        let pid = self.launcher.start(system, spec, Step::Restart).map_err(|error| {
+        let pid = self.launcher.start(system, spec, LaunchStep::Restart).map_err(|error| {
             Error::other(format!("a sandbox needs Linux 5.12 and PID namespaces ({error})"))
         })?;
         self.traffic.set_upstream(node, own);
@@ -230,7 +234,7 @@ impl Sandbox {
     /// Writes the command that starts the server on the folder. Only the variables of the harness
     /// are written, because the system file's `environment` may hold passwords.
     pub fn write_command(&self, spec: &NodeSpec) -> io::Result<()> {
-        let Some(command) = Step::Restart.command(&**self.live.tested_system(), spec) else {
+        let Some(command) = LaunchStep::Restart.command(&**self.live.tested_system(), spec) else {
             return Ok(());
         };
         let [live, copy, program] =
@@ -310,7 +314,7 @@ impl SandboxServer<'_> {
         }
         self.restarts += 1;
         let system = &**self.sandbox.live.tested_system();
-        let started = self.sandbox.launcher.start(system, spec, Step::Restart);
+        let started = self.sandbox.launcher.start(system, spec, LaunchStep::Restart);
         self.process.pid = started.map_err(Error::other)?;
         Ok(true)
     }

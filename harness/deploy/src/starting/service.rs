@@ -5,7 +5,7 @@
 //! and is given up after [`RESTART_LIMIT`] restarts in a row.
 
 use super::restart::{RESTART_PAUSE, Requester};
-use crate::launcher::{ExitStatus, OnWait, Step};
+use crate::launcher::{ExitStatus, LaunchStep, OnWait};
 use crate::process_log::RESTART_LIMIT;
 use crate::{DeployError, Deployment, Inner, NodeEvent, NodeProcess};
 use faults::{Capability, class_name};
@@ -22,7 +22,7 @@ const POLL: Duration = Duration::from_millis(20);
 
 /// The nodes that have exited on purpose, and have not stayed up since.
 #[derive(Default)]
-pub(crate) struct Services {
+pub(crate) struct ExitedServices {
     restarted: BTreeMap<NodeId, Restarts>,
     given_up: BTreeSet<NodeId>,
 }
@@ -186,7 +186,8 @@ impl Inner {
 
             sleep(RESTART_PAUSE);
             self.await_closed_ports(node)?;
-            let step = if self.was_ever_ready(node) { Step::Restart } else { Step::Start };
+            let step =
+                if self.was_ever_ready(node) { LaunchStep::Restart } else { LaunchStep::Start };
             if let Some(process) = processes.iter_mut().find(|process| process.node == node) {
                 *process = self.spawn(node, step)?;
             }

@@ -12,7 +12,7 @@ use super::fixed::fixed_addresses;
 use super::packets::PacketTraffic;
 use super::proxies::base_plan;
 use crate::error::DeployError;
-use crate::settings::Settings;
+use crate::settings::DeploySettings;
 use history::NodeId;
 use mechanisms::packets::{self, CLIENTS, PROBES, Subnet};
 use std::collections::{BTreeMap, BTreeSet};
@@ -103,7 +103,7 @@ impl Uplinks {
         self,
         subnets: &[Subnet],
         containers: &[Container],
-        settings: &Settings,
+        settings: &DeploySettings,
     ) -> Result<Arc<dyn Traffic>, DeployError> {
         let mut nodes = BTreeMap::new();
         let mut carried = Vec::new();

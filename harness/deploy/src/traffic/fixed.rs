@@ -10,9 +10,9 @@
 use super::Traffic;
 use super::callers::{CallerFinder, Running};
 use super::forwarders::{ForwardTarget, Forwarders};
-use super::proxies::Proxies;
+use super::proxies::ProxyTraffic;
 use crate::error::DeployError;
-use crate::settings::Settings;
+use crate::settings::DeploySettings;
 use faults::{Messages, Network};
 use history::NodeId;
 use mechanisms::netns;
@@ -32,7 +32,7 @@ const CALL_LIMIT: Duration = Duration::from_millis(50);
 /// Proxies for nodes with fixed addresses, and the forwarded ports by which probes reach the nodes.
 pub(crate) struct FixedNetwork {
     /// This field is declared first, so that the proxies end before their addresses are given up.
-    pub proxies: Proxies,
+    pub proxies: ProxyTraffic,
     /// Reserves the addresses of the nodes until it is dropped.
     _block: AddressBlock,
     finder: Arc<CallerFinder>,
@@ -46,7 +46,7 @@ impl FixedNetwork {
     pub(super) fn start(
         nodes: &[NodeId],
         peer_ports: &[u16],
-        settings: &Settings,
+        settings: &DeploySettings,
         node_processes: Running,
     ) -> Result<Self, DeployError> {
         let refused = |error: io::Error| DeployError::Shared(error.to_string());
@@ -71,7 +71,7 @@ impl FixedNetwork {
 
         let probe = |_, to| ForwardTarget::on_loopback(to, Arc::new(TcpSocket::new_v4));
         let forwarders = Forwarders::open(Vec::new(), &addresses, probe).map_err(refused)?;
-        let proxies = Proxies::new(hub, nodes, settings)?;
+        let proxies = ProxyTraffic::new(hub, nodes, settings)?;
         Ok(Self { proxies, _block: block, finder, forwarders, addresses })
     }
 }

@@ -7,9 +7,9 @@ use super::Traffic;
 use super::fixed::numbered;
 use super::forwarders::Forwarders;
 use super::packets::{AskListening, PacketTraffic, open_ways};
-use super::proxies::{Proxies, base_plan};
+use super::proxies::{ProxyTraffic, base_plan};
 use crate::error::DeployError;
-use crate::settings::Settings;
+use crate::settings::DeploySettings;
 use faults::{Heal, Link, NetworkPlan};
 use history::NodeId;
 use mechanisms::netns::Namespaces;
@@ -20,7 +20,7 @@ use std::sync::Arc;
 use systems::{Addressing, Profile};
 
 /// Returns the rules that hold in the packet network for the whole run.
-pub(crate) fn base_rules(settings: &Settings) -> NetworkPlan {
+pub(crate) fn base_rules(settings: &DeploySettings) -> NetworkPlan {
     let nodes: Vec<NodeId> = settings.nodes.keys().copied().collect();
     if settings.system.profile().nodes.addressing != Addressing::Pairs {
         return base_plan(&nodes, settings);
@@ -34,7 +34,7 @@ pub(crate) fn base_rules(settings: &Settings) -> NetworkPlan {
 /// asks the agent of a node whether a port is open.
 pub(crate) fn start(
     network: Arc<PacketNetwork>,
-    settings: &Settings,
+    settings: &DeploySettings,
     is_listening: AskListening,
 ) -> Result<Arc<dyn Traffic>, DeployError> {
     let nodes: Vec<NodeId> = settings.nodes.keys().copied().collect();
@@ -48,7 +48,7 @@ pub(crate) fn start(
     let failed = |error: mechanisms::proxy::ProxyError| DeployError::Hub(error.to_string());
     let namespaces = network.namespaces();
     let hub = mechanisms::proxy::Proxies::start_on(namespaces, PROBES).map_err(failed)?;
-    let mut proxies = Proxies::on(hub, Some((namespaces, PROBES)), &nodes, settings)?;
+    let mut proxies = ProxyTraffic::on(hub, Some((namespaces, PROBES)), &nodes, settings)?;
     proxies.probes =
         Some(mechanisms::proxy::Proxies::start_for_clients(namespaces).map_err(failed)?);
     proxies.network = Some(network);

@@ -29,10 +29,10 @@ pub(crate) use fixed::FixedNetwork;
 pub(super) use forwarders::Forwarders;
 pub(super) use packets::is_listening_in;
 pub use packets::outside_advice;
-pub use proxies::Proxies;
+pub use proxies::ProxyTraffic;
 
 use super::error::DeployError;
-use super::settings::Settings;
+use super::settings::DeploySettings;
 use faults::{Messages, Network};
 use history::NodeId;
 use mechanisms::netns::{NamespaceHandle, Namespaces};
@@ -110,15 +110,15 @@ pub trait Traffic: Any + Send + Sync {
 
 /// Starts the kind of network that the system and the settings require.
 pub(super) fn start(
-    settings: &Settings,
+    settings: &DeploySettings,
     running: Running,
 ) -> Result<Arc<dyn Traffic>, DeployError> {
     let nodes: Vec<NodeId> = settings.nodes.keys().copied().collect();
     let addressing = &settings.system.profile().nodes.addressing;
-    let Settings { shared_network, relays, slow_node, .. } = settings;
+    let DeploySettings { shared_network, relays, slow_node, .. } = settings;
     tracing::debug!(?addressing, shared_network, relays, ?slow_node, "starting the network");
     let Addressing::OneAddress { peers, .. } = addressing else {
-        return Ok(Arc::new(Proxies::for_pairs(&nodes, settings)?));
+        return Ok(Arc::new(ProxyTraffic::for_pairs(&nodes, settings)?));
     };
     Ok(if *shared_network {
         Arc::new(FixedNetwork::start(&nodes, peers, settings, running)?)

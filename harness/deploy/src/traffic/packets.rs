@@ -7,10 +7,10 @@
 use super::Traffic;
 use super::fixed::numbered;
 use super::forwarders::{ForwardTarget, Forwarders, inside};
-use super::proxies::{Proxies, base_plan};
+use super::proxies::{ProxyTraffic, base_plan};
 use crate::error::DeployError;
 use crate::launcher::create_machines;
-use crate::settings::Settings;
+use crate::settings::DeploySettings;
 use faults::disk::Confined;
 use faults::{
     AppliedPlan, BoxFuture, ClientConnection, EnvironmentError, Messages, Network, NetworkPlan,
@@ -41,7 +41,7 @@ const REACH_CLOSING_LIMIT: Duration = Duration::from_secs(600);
 /// The packet network of a deployment, and the ways into and out of it.
 pub(super) struct PacketTraffic {
     /// `None` if the clients are programs.
-    client_proxies: Option<Proxies>,
+    client_proxies: Option<ProxyTraffic>,
     forwarders: Forwarders,
     /// Set if the plan has faults that act on individual messages, or if the calls are watched.
     relays: Option<Relays>,
@@ -53,7 +53,7 @@ pub(super) struct PacketTraffic {
 
 impl PacketTraffic {
     /// Starts the network.
-    pub(super) fn start(nodes: &[NodeId], settings: &Settings) -> Result<Self, DeployError> {
+    pub(super) fn start(nodes: &[NodeId], settings: &DeploySettings) -> Result<Self, DeployError> {
         let network = PacketNetwork::start(nodes, base_plan(nodes, settings))
             .map_err(|error| DeployError::Namespaces(error.to_string()))?;
         create_machines(network.namespaces(), &*settings.system, &settings.nodes);
@@ -86,7 +86,7 @@ impl PacketTraffic {
         network: Arc<PacketNetwork>,
         addresses: BTreeMap<NodeId, FixedAddresses>,
         hosts: &[NodeId],
-        settings: &Settings,
+        settings: &DeploySettings,
     ) -> Result<Self, DeployError> {
         let failed = |error: &dyn std::fmt::Display| DeployError::Namespaces(error.to_string());
         if let Some(path) = &settings.capture {
@@ -109,7 +109,7 @@ impl PacketTraffic {
             let hub = mechanisms::proxy::Proxies::start_for_clients(namespaces)
                 .map_err(|error| DeployError::Hub(error.to_string()))?;
             let nodes: Vec<NodeId> = addresses.keys().copied().collect();
-            Some(Proxies::new(hub, &nodes, settings)?)
+            Some(ProxyTraffic::new(hub, &nodes, settings)?)
         };
 
         Ok(Self {
@@ -250,7 +250,7 @@ impl Network for PacketTraffic {
     fn client_connections(&self) -> Vec<ClientConnection> {
         self.client_proxies
             .as_ref()
-            .map_or(&*self.network as &dyn Network, Proxies::network)
+            .map_or(&*self.network as &dyn Network, ProxyTraffic::network)
             .client_connections()
     }
 

@@ -4,7 +4,7 @@
 
 use super::Traffic;
 use crate::error::DeployError;
-use crate::settings::Settings;
+use crate::settings::DeploySettings;
 use faults::{Link, Messages, Network, NetworkPlan};
 use history::NodeId;
 use mechanisms::message::Relays;
@@ -20,7 +20,7 @@ use systems::NodeAddresses;
 const SLOW_NODE_LATENCY: Duration = Duration::from_millis(40);
 
 /// The proxies of a deployment.
-pub struct Proxies {
+pub struct ProxyTraffic {
     pub hub: mechanisms::proxy::Proxies,
     /// Relays between the nodes and the proxies, if the plan has faults that act on individual
     /// messages.
@@ -31,9 +31,12 @@ pub struct Proxies {
     pub(super) network: Option<Arc<PacketNetwork>>,
 }
 
-impl Proxies {
+impl ProxyTraffic {
     /// Starts proxies for nodes that are given a separate address for each peer.
-    pub(super) fn for_pairs(nodes: &[NodeId], settings: &Settings) -> Result<Self, DeployError> {
+    pub(super) fn for_pairs(
+        nodes: &[NodeId],
+        settings: &DeploySettings,
+    ) -> Result<Self, DeployError> {
         let hub = mechanisms::proxy::Proxies::start(nodes)
             .map_err(|error| DeployError::Hub(error.to_string()))?;
         Self::new(hub, nodes, settings)
@@ -43,7 +46,7 @@ impl Proxies {
     pub(super) fn new(
         hub: mechanisms::proxy::Proxies,
         nodes: &[NodeId],
-        settings: &Settings,
+        settings: &DeploySettings,
     ) -> Result<Self, DeployError> {
         Self::on(hub, None, nodes, settings)
     }
@@ -53,7 +56,7 @@ impl Proxies {
         hub: mechanisms::proxy::Proxies,
         host: Option<(&Namespaces, NodeId)>,
         nodes: &[NodeId],
-        settings: &Settings,
+        settings: &DeploySettings,
     ) -> Result<Self, DeployError> {
         if settings.slow_node.is_some() {
             slow_down(&hub, base_plan(nodes, settings))?;
@@ -63,7 +66,7 @@ impl Proxies {
     }
 }
 
-impl Traffic for Proxies {
+impl Traffic for ProxyTraffic {
     fn peer_address(&self, from: NodeId, to: NodeId) -> Option<SocketAddr> {
         match &self.relays {
             Some(relays) => relays.address(Link::new(from, to)),
@@ -99,7 +102,7 @@ impl Traffic for Proxies {
 }
 
 /// Returns the rules that hold for the whole run.
-pub(super) fn base_plan(nodes: &[NodeId], settings: &Settings) -> NetworkPlan {
+pub(super) fn base_plan(nodes: &[NodeId], settings: &DeploySettings) -> NetworkPlan {
     let slow = |node| NetworkPlan::slow_node(node, nodes, SLOW_NODE_LATENCY);
     settings.slow_node.map(slow).unwrap_or_default()
 }

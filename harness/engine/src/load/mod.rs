@@ -10,12 +10,13 @@ mod retries;
 pub(super) mod settle;
 
 use super::context::RunContext;
-use super::inquiry::Inquirer;
 use super::monitors::standstill;
-use super::programs::{self, Program};
+use super::programs::{self, UserProgram};
+use super::read_back::ReadBackClient;
 use super::replicas::Breaks;
 use super::worker::{
-    Inspector, Pace, SharedGenerator, Worker, WorkerContext, makes_single_attempts, roles, suspects,
+    ClientPace, Inspector, SharedGenerator, Worker, WorkerContext, makes_single_attempts, roles,
+    suspects,
 };
 use first_operations::first_operations;
 use parking_lot::Mutex;
@@ -33,7 +34,7 @@ const FINAL_READS_LIMIT: Duration = Duration::from_secs(30);
 /// The same if no node has served after the last heal. A cluster that only refuses writes may still show a loss.
 const SILENT_READS_LIMIT: Duration = Duration::from_secs(5);
 /// How long the nodes may take to serve again before `--fail-fast` ends a run, and how long its reads may then take.
-const LAST_INQUIRY_LIMIT: Duration = Duration::from_secs(10);
+const LAST_READ_BACK_LIMIT: Duration = Duration::from_secs(10);
 /// How long a run of transactions waits before final reads that must all agree.
 pub(super) const CONVERGENCE_TIME: Duration = Duration::from_secs(10);
 /// The least time for the system to recover before a check, if no client can see that it has.
@@ -53,7 +54,7 @@ pub(super) trait Load {
         &self,
         _run: &'a RunContext<'_>,
         _limit: Duration,
-    ) -> PhaseFuture<'a, Vec<Program>> {
+    ) -> PhaseFuture<'a, Vec<UserProgram>> {
         Box::pin(async { Ok(Vec::new()) })
     }
 
@@ -97,7 +98,7 @@ impl Load for ProgramLoad {
         &self,
         run: &'a RunContext<'_>,
         limit: Duration,
-    ) -> PhaseFuture<'a, Vec<Program>> {
+    ) -> PhaseFuture<'a, Vec<UserProgram>> {
         Box::pin(programs::workload(run, limit))
     }
 
@@ -144,7 +145,7 @@ impl Load for ClientLoad {
         let plan = run.plan;
         let generator = generator(run)?;
         let generator = self.generator.get_or_init(|| generator);
-        let pace = Pace::new(f64::from(plan.rate_per_second), plan.seed.stream("pace"));
+        let pace = ClientPace::new(f64::from(plan.rate_per_second), plan.seed.stream("pace"));
         let pace = Arc::new(if plan.has_brief_rounds() { pace.in_bursts() } else { pace });
 
         let serving = run.deployment.serving(run.nodes.clone());
@@ -168,8 +169,8 @@ impl Load for ClientLoad {
             run.nemesis_hooks.set_inspector(inspector);
             // The inspector brings its own readers.
             roles.retain(|role| !role.reads_only());
-        } else if let Some(inquirer) = Inquirer::new(run, generator) {
-            run.nemesis_hooks.set_inquirer(inquirer);
+        } else if let Some(read_back_client) = ReadBackClient::new(run, generator) {
+            run.nemesis_hooks.set_read_back_client(read_back_client);
         }
 
         let workers = roles.into_iter().enumerate().map(|(number, role)| Worker {
@@ -284,16 +285,16 @@ impl Load for ClientLoad {
             let wait = patience.or(run.plan.pacing.failover.map(|failover| failover * 2));
             let limit = if self.is_silent.get() { SILENT_READS_LIMIT } else { FINAL_READS_LIMIT };
 
-            if let Some(inquirer) = run.nemesis_hooks.inquirer() {
-                reads = inquirer.with_failed_keys(reads);
+            if let Some(read_back_client) = run.nemesis_hooks.read_back_client() {
+                reads = read_back_client.with_failed_keys(reads);
             }
             let from = context.recorder.now();
             let final_reads::ReadCounts { ok, asked } =
                 final_reads::final_reads(context, &live, reads, limit, wait).await?;
-            if let Some(inquirer) = run.nemesis_hooks.inquirer()
+            if let Some(read_back_client) = run.nemesis_hooks.read_back_client()
                 && !run.nemesis_hooks.has_unhealed()
             {
-                inquirer.conclude(from, ok == asked).await?;
+                read_back_client.conclude(from, ok == asked).await?;
             }
 
             run.emit(Event::FinalReads { ok, asked });
@@ -323,13 +324,14 @@ impl Load for ClientLoad {
     fn ask_before_stop<'a>(&'a self, run: &'a RunContext<'_>) -> PhaseFuture<'a> {
         Box::pin(async move {
             let hooks = &run.nemesis_hooks;
-            let inquirer = hooks.inquirer().filter(|_| !hooks.has_unhealed());
-            let Some((inquirer, generator)) = inquirer.zip(self.generator.get()) else {
+            let read_back_client = hooks.read_back_client().filter(|_| !hooks.has_unhealed());
+            let Some((read_back_client, generator)) = read_back_client.zip(self.generator.get())
+            else {
                 return Ok(());
             };
             let context = &run.worker_context;
             let live = run.deployment.serving(run.deployment.live());
-            let limit = settle_limit(run).min(LAST_INQUIRY_LIMIT);
+            let limit = settle_limit(run).min(LAST_READ_BACK_LIMIT);
             let settled = settle::settle(context, run.workload, &live, limit, 0).await?;
             // No node serves, so there is nothing to ask.
             if settled.first_ok.is_none() {
@@ -337,11 +339,11 @@ impl Load for ClientLoad {
             }
             tokio::time::sleep(run.workload.quiet()).await;
             let reads = generator.lock().final_reads();
-            let reads = inquirer.with_failed_keys(reads);
+            let reads = read_back_client.with_failed_keys(reads);
             let from = context.recorder.now();
             let final_reads::ReadCounts { ok, asked } =
-                final_reads::final_reads(context, &live, reads, LAST_INQUIRY_LIMIT, None).await?;
-            Ok(inquirer.conclude(from, ok == asked && settled.late.is_empty()).await?)
+                final_reads::final_reads(context, &live, reads, LAST_READ_BACK_LIMIT, None).await?;
+            Ok(read_back_client.conclude(from, ok == asked && settled.late.is_empty()).await?)
         })
     }
 

@@ -24,7 +24,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 
 /// The result of the recovery phase.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Recovery {
+pub(crate) struct RecoveryResult {
     /// Time from the start of the phase to the first ok operation on any node.
     pub(crate) first_ok: Option<Duration>,
     /// Nodes that did not serve all operations in time.
@@ -41,7 +41,7 @@ pub(crate) async fn settle(
     nodes: &[NodeId],
     limit: Duration,
     last_attempt: u64,
-) -> Result<Recovery, RecordError> {
+) -> Result<RecoveryResult, RecordError> {
     let start = Instant::now();
     let mut tasks = JoinSet::new();
     let served_steps = Arc::new(AtomicUsize::new(0));
@@ -54,7 +54,7 @@ pub(crate) async fn settle(
         });
     }
 
-    let mut settled = Recovery::default();
+    let mut settled = RecoveryResult::default();
     while let Some(ended) = tasks.join_next().await {
         // A panic would be a harness bug. The node then counts as not asked.
         let Ok((node, served)) = ended else { continue };

@@ -15,7 +15,7 @@ use std::fs::File;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use systems::{ClientNotes, Finding, RepeatSchedule};
+use systems::{ClientNotes, ProtocolBreach, RepeatSchedule};
 use tokio::sync::watch;
 
 /// The maximum number of findings to record. One further line notes that there were more.
@@ -46,7 +46,7 @@ pub(crate) struct RunNotes {
     findings: AtomicUsize,
     /// How often a client was late.
     late: AtomicUsize,
-    first: Mutex<Option<Finding>>,
+    first: Mutex<Option<ProtocolBreach>>,
     /// The text of the latest finding that is not a late answer.
     last_error: Mutex<Option<String>>,
     not_a_client: watch::Sender<Option<Failure>>,
@@ -157,8 +157,8 @@ impl RunNotes {
 impl ClientNotes for RunNotes {
     /// Counts a finding, and ends the run if the program has proved not to be a client. A late answer then goes to
     /// the log, and the first [`MAX_FINDINGS`] other findings go to the journal.
-    fn finding(&self, finding: Finding) {
-        let Finding { node, is_late, .. } = finding;
+    fn finding(&self, finding: ProtocolBreach) {
+        let ProtocolBreach { node, is_late, .. } = finding;
         let count = if is_late { &self.late } else { &self.findings };
         let earlier_count = count.fetch_add(1, Ordering::Relaxed);
         self.first.lock().get_or_insert_with(|| finding.clone());
@@ -232,6 +232,7 @@ mod tests {
     use history::{Header, NodeId};
     use recording::recorder::Recorder;
     use records::values::exit::Exit;
+    use std::assert_matches;
     use std::path::Path;
 
     fn notes(folder: &Path, clients: usize) -> RunNotes {
@@ -253,9 +254,9 @@ mod tests {
         assert_eq!((failure.exit, failure.message.as_str()), (Exit::Error, "first"));
     }
 
-    fn finding(text: &str, is_late: bool) -> Finding {
+    fn finding(text: &str, is_late: bool) -> ProtocolBreach {
         let stderr_lines = vec!["Traceback:".to_owned(), "NameError".to_owned()];
-        Finding {
+        ProtocolBreach {
             node: Some(NodeId(1)),
             what: format!("it {text}"),
             request: None,
@@ -294,7 +295,7 @@ mod tests {
         let said = std::fs::read(folder.path().join("log")).unwrap();
         // If this process knows a secret, the last 16 bytes are dropped, because they may begin it.
         let dropped = (LOG_LIMIT_BYTES + LOG_IS_FULL.len()).checked_sub(said.len());
-        assert!(matches!(dropped, Some(0 | 16)), "{dropped:?}");
+        assert_matches!(dropped, Some(0 | 16));
         assert!(said.ends_with(LOG_IS_FULL));
     }
 

@@ -61,8 +61,10 @@ fn violation<'a>(found: impl Future<Output = ()> + 'a) -> Monitor<'a> {
 async fn wrong_answer(run: &RunContext<'_>) -> EndReason {
     let recorder = Arc::clone(&run.worker_context.recorder);
     match fail_fast::watch(recorder, run.workload, run.header.clone()).await {
-        // This reason leads to a last inquiry before the nodes stop.
-        WatchResult::Violation if run.nemesis_hooks.inquirer().is_some() => EndReason::WrongAnswer,
+        // This reason leads to a last read-back before the nodes stop.
+        WatchResult::Violation if run.nemesis_hooks.read_back_client().is_some() => {
+            EndReason::WrongAnswer
+        }
         WatchResult::Violation => EndReason::Violated,
         WatchResult::Unavailable(why) => {
             run.warn(format!("the history will not end the run early: {why}"));

@@ -7,10 +7,10 @@ pub(super) mod moments;
 mod run;
 mod signs;
 
-use crate::inquiry::Inquirer;
 use crate::observer::{ClusterView, KindView};
+use crate::read_back::ReadBackClient;
 use crate::replicas::Breaks;
-use crate::worker::{ClientRole, Inspector, Pace, WorkerContext, suspects};
+use crate::worker::{ClientPace, ClientRole, Inspector, WorkerContext, suspects};
 use deploy::Deployment;
 use faults::Run;
 use faults::{Receipt, class_name};
@@ -88,10 +88,10 @@ struct HookState {
     /// Since when the next round has been waiting for the cluster to recover.
     waiting_since: Option<Nanos>,
     clients: Vec<ClientRole>,
-    pace: Option<Arc<Pace>>,
+    pace: Option<Arc<ClientPace>>,
     breaks: Option<Arc<Breaks>>,
     inspector: Option<Arc<Inspector>>,
-    inquirer: Option<Arc<Inquirer>>,
+    read_back_client: Option<Arc<ReadBackClient>>,
     /// The means to try keys that may be stuck, if the system claims that none stays so.
     prober: Option<WorkerContext>,
     /// Whether several nodes of the main kind claimed to lead before the first round.
@@ -203,7 +203,7 @@ impl NemesisHooks {
     pub(super) fn set_clients(
         &self,
         clients: Vec<ClientRole>,
-        pace: Arc<Pace>,
+        pace: Arc<ClientPace>,
         prober: Option<WorkerContext>,
         breaks: Option<Breaks>,
     ) {
@@ -224,12 +224,12 @@ impl NemesisHooks {
     }
 
     /// Makes each round wait until the cluster has been asked for the keys that rest.
-    pub(super) fn set_inquirer(&self, inquirer: Inquirer) {
-        self.state.lock().inquirer = Some(Arc::new(inquirer));
+    pub(super) fn set_read_back_client(&self, read_back_client: ReadBackClient) {
+        self.state.lock().read_back_client = Some(Arc::new(read_back_client));
     }
 
-    pub(super) fn inquirer(&self) -> Option<Arc<Inquirer>> {
-        self.state.lock().inquirer.clone()
+    pub(super) fn read_back_client(&self) -> Option<Arc<ReadBackClient>> {
+        self.state.lock().read_back_client.clone()
     }
 
     /// Says that no client of the harness works. Only a probe can then show a failover, and nothing shows a recovery.

@@ -2,7 +2,7 @@
 //! time exchange their counts, so that they do not all strike the same moments.
 
 use crate::context::RunContext;
-use faults::{Catalog, MomentLog};
+use faults::{MomentCatalog, MomentLog};
 use parking_lot::Mutex;
 use records::values::exit::Failure;
 use records::{ResultsError, moments};
@@ -24,7 +24,7 @@ struct SharedCatalog {
     system: String,
     log: Arc<Mutex<MomentLog>>,
     /// What the file held after the last exchange.
-    known: Mutex<Catalog>,
+    known: Mutex<MomentCatalog>,
 }
 
 impl SharedCatalog {
@@ -45,7 +45,7 @@ impl SharedCatalog {
         let log = || self.log.lock();
         // `known` is the file after the last exchange. This run has added `own - known`, and others `merged - own`.
         let own = log().catalog.clone();
-        let mut merged = Catalog::default();
+        let mut merged = MomentCatalog::default();
         moments::update_shared(&self.path, &self.system, |shared| {
             shared.add_difference(&known, &own);
             merged.clone_from(shared);
@@ -98,7 +98,7 @@ mod tests {
     fn runs_learn_from_each_other_and_count_nothing_twice() {
         let folder = tempfile::tempdir().unwrap();
         let path = moments::usual_shared_file(folder.path());
-        let struck = |count: u64| -> Catalog {
+        let struck = |count: u64| -> MomentCatalog {
             serde_json::from_value(json!({"before sync wal": {"struck": {"kill": count}}})).unwrap()
         };
         let open =
@@ -107,7 +107,7 @@ mod tests {
         // Two runs take turns. Each turn adds one strike, and then knows those of all turns so far.
         let runs = [(); 2].map(open);
         for (total, run) in (1..=4).zip(runs.iter().cycle()) {
-            run.log.lock().catalog.add_difference(&Catalog::default(), &struck(1));
+            run.log.lock().catalog.add_difference(&MomentCatalog::default(), &struck(1));
             run.exchange().unwrap();
             assert_eq!(run.log.lock().catalog, struck(total));
         }

@@ -76,8 +76,8 @@ impl Run for NemesisHooks {
                 state.breaks.clone().zip(state.pace.clone())
             };
 
-            if let Some(inquirer) = self.inquirer() {
-                inquirer.await_inquiry().await;
+            if let Some(read_back_client) = self.read_back_client() {
+                read_back_client.await_read_back().await;
             }
             if let Some((breaks, pace)) = breaks
                 && breaks.take(&pace).await

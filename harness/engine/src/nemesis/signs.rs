@@ -2,7 +2,7 @@
 
 use crate::worker::ClientRole;
 use history::{Nanos, NodeId};
-use recording::recorder::Service;
+use recording::recorder::ServiceLog;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -59,7 +59,7 @@ impl TakeoverWatch {
         &self,
         now: Nanos,
         leaders: &[NodeId],
-        service: &Service,
+        service: &ServiceLog,
     ) -> Option<Takeover> {
         let elapsed = Duration::from_nanos(now.0.saturating_sub(self.since.0));
         if self.leaders.contains(&self.node) {
@@ -93,7 +93,7 @@ mod tests {
     fn clients_see_a_failover_when_writes_resume_on_another_node() {
         // A fault hits n1 at time 0, and no probe names a leader.
         let watch = TakeoverWatch::new(NODES[0], ms(0), Vec::new());
-        let mut service = Service::default();
+        let mut service = ServiceLog::default();
 
         // The flag says whether an operation is a write. The one at 20 ms falls within `INJECTION_TIME`.
         service.add(Some(NODES[1]), true, Kind::Ok, ms(20));
@@ -121,7 +121,7 @@ mod tests {
     fn the_other_leaders_of_a_sharded_system_are_no_successors() {
         // n1 and n2 both lead when the fault hits n1.
         let watch = TakeoverWatch::new(NODES[0], ms(0), NODES[..2].to_vec());
-        let mut service = Service::default();
+        let mut service = ServiceLog::default();
         service.add(Some(NODES[1]), true, Kind::Ok, ms(200));
         assert_eq!(watch.outcome(ms(300), &NODES[1..2], &service), None, "n2 was a leader before");
 

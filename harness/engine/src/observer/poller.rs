@@ -4,7 +4,7 @@ use super::{ClusterView, Nodes, WRITE_EVERY};
 use history::NodeId;
 use recording::recorder::Journal;
 use records::Observed;
-use records::recovery::Progress;
+use records::recovery::NodeProgress;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -55,7 +55,7 @@ impl NodePoller {
             let asked = Instant::now();
             let status = self.poll().await;
             let progress = |&NodeStatus { role, commit, applied, last, .. }: &NodeStatus| {
-                Progress { role, commit, applied, last }
+                NodeProgress { role, commit, applied, last }
             };
             self.journal.note_progress(self.node, status.as_ref().map(progress));
             self.write(status);

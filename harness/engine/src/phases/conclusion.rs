@@ -37,7 +37,7 @@ pub(crate) async fn conclude(
     }
 }
 
-/// Makes the last inquiry of a run that `--fail-fast` ends, unless a signal arrives.
+/// Makes the last read-back of a run that `--fail-fast` ends, unless a signal arrives.
 pub(crate) async fn ask_before_stop(run: &RunContext<'_>) -> Result<EndReason, Failure> {
     let start = tokio::time::Instant::now();
     let show = || {

@@ -8,7 +8,7 @@
 
 use crate::attempts;
 use crate::context::{RunContext, showing};
-use crate::worker::Pace;
+use crate::worker::ClientPace;
 use recording::recorder::Count;
 use records::Observed;
 use records::event::Event;
@@ -26,7 +26,7 @@ const REFUSALS_PER_WRITE: u64 = 10;
 const POLL: Duration = Duration::from_millis(10);
 
 /// Returns whether the attempt must end, because its rate is too high. The workers must be running.
-pub(super) async fn ends_attempt(run: &RunContext<'_>, pace: Option<&Pace>) -> bool {
+pub(super) async fn ends_attempt(run: &RunContext<'_>, pace: Option<&ClientPace>) -> bool {
     // A run of only the user's programs has no pace.
     let Some(pace) = pace else { return false };
     if !run.plan.load.watches_rate || attempts::lower_rate(run.plan).is_none() {
@@ -46,7 +46,7 @@ pub(super) async fn ends_attempt(run: &RunContext<'_>, pace: Option<&Pace>) -> b
     }
 }
 
-async fn is_load_the_cause(run: &RunContext<'_>, pace: &Pace) -> bool {
+async fn is_load_the_cause(run: &RunContext<'_>, pace: &ClientPace) -> bool {
     // A replay that must keep its rate waits too, so that its faults come as late as those of its original.
     if !is_overloaded(run).await || !run.options.may_lower_rate {
         return false;

@@ -7,7 +7,7 @@ use recording::ring;
 use records::event::{Event, Phase};
 use report::exhibits::{self, Sources};
 use report::page;
-use report::page::messages::{Focus, Recording, write_window};
+use report::page::messages::{Focus, MessageRecording, write_window};
 use std::time::Instant;
 use verdict::explanation::scene;
 use verdict::injection::injections;
@@ -56,7 +56,7 @@ async fn write_messages(run: &RunContext<'_>, recorded: &CheckInput, verdict: &V
     let injections = injections(&recorded.receipts, &recorded.history.nemesis);
     let scene = scene(verdict, &injections, &recorded.observations);
     let (Some(format), Some(scene)) = (nodes.messages, scene) else { return };
-    let recording = Recording {
+    let recording = MessageRecording {
         nodes: run.plan.nodes,
         // The start of the run on the machine's clock.
         origin: ring::machine_time() - run.worker_context.recorder.now().0,

@@ -12,9 +12,9 @@ use crate::observer::{ClusterView, Nodes, Observer};
 use crate::signals::Signals;
 use crate::waiting::show_wait;
 use crate::worker::{Clients, WorkerContext, affinity, with_reuse};
-use crate::{Host, NewClient, Options, crash_states, load, programs};
+use crate::{Host, NewClient, RunOptions, crash_states, load, programs};
 use deploy::launcher::OnWait;
-use deploy::{Clock, Deployment, DeploymentRecord, HostRecord, NodePaths, Settings};
+use deploy::{Clock, DeploySettings, Deployment, DeploymentRecord, HostRecord, NodePaths};
 use faults::Capability;
 use history::{Header, NodeId};
 use plans::Plan;
@@ -22,7 +22,7 @@ use recording::calls::CallLog;
 use recording::logs::Stamper;
 use recording::recorder::{Journal, JsonLines, Recorder, RevisionLog, RunClock};
 use records::event::{Event, Phase, Sink};
-use records::recovery::Claim;
+use records::recovery::RecoveryClaim;
 use records::values::exit::Failure;
 use records::values::seed::Seed;
 use records::{Observed, RunFolder, start_file, write_json_unmasked};
@@ -42,14 +42,14 @@ use workloads::{KvClient, Workload};
 
 /// Starts the nodes, and blocks until they are ready.
 pub(crate) type Launch =
-    Box<dyn FnOnce(Settings, Clock, OnWait<'_>) -> Result<Deployment, Failure> + Send>;
+    Box<dyn FnOnce(DeploySettings, Clock, OnWait<'_>) -> Result<Deployment, Failure> + Send>;
 
 /// Everything that exists before the run starts: plan, folder, options.
 pub(crate) struct RunSetup<'a> {
     pub(crate) host: &'a Host,
     pub(crate) plan: &'a Plan,
     pub(crate) folder: &'a RunFolder,
-    pub(crate) options: &'a Options,
+    pub(crate) options: &'a RunOptions,
     pub(crate) sink: Arc<dyn Sink>,
     pub(crate) launch: Launch,
     pub(crate) signals: Signals,
@@ -161,10 +161,10 @@ fn call_log(
 fn recorder(
     plan: &Plan,
     folder: &RunFolder,
-    options: &Options,
+    options: &RunOptions,
     workload: &dyn Workload,
     header: &Header,
-    settings: &Settings,
+    settings: &DeploySettings,
 ) -> Result<Arc<Recorder>, Failure> {
     let recorder =
         Recorder::start_on(settings.clock.clone(), start_file(&folder.history(), Ok)?, header)?;
@@ -201,11 +201,11 @@ fn observer(plan: &Plan, deployment: &Deployment, journal: &Arc<Journal>) -> Obs
 }
 
 /// Returns what the system promises about its recovery after faults.
-fn claim(plan: &Plan, workload: &dyn Workload) -> Claim {
+fn claim(plan: &Plan, workload: &dyn Workload) -> RecoveryClaim {
     let nodes = || (1..=plan.nodes).map(NodeId);
     let properties = workload.properties();
     let without_clients = KindProfile::without_clients(&plan.kinds);
-    Claim {
+    RecoveryClaim {
         limit: plan.recovery_limit,
         is_stated: !plan.recovery_unclaimed && !plan.has_only_programs(),
         serving: nodes().filter(|node| !without_clients.contains(node)).collect(),
@@ -241,7 +241,7 @@ fn groups(
 
 /// Starts to stamp the logs, except those that the launcher stamps.
 fn stamper(
-    settings: &Settings,
+    settings: &DeploySettings,
     folder: &RunFolder,
     clock: Arc<Recorder>,
 ) -> std::io::Result<Stamper> {
@@ -296,7 +296,7 @@ fn header(plan: &Plan, workload: &dyn Workload) -> Header {
 /// Launches the nodes on a blocking thread, and shows what the launch waits for.
 async fn deploy(
     launch: Launch,
-    settings: Settings,
+    settings: DeploySettings,
     recorder: Arc<Recorder>,
     sink: Arc<dyn Sink>,
 ) -> Result<Deployment, Failure> {
@@ -384,9 +384,9 @@ pub fn settings(
     plan: &Plan,
     folder: &RunFolder,
     nodes: &[NodeId],
-    options: &Options,
+    options: &RunOptions,
     clock: RunClock,
-) -> Result<Settings, Failure> {
+) -> Result<DeploySettings, Failure> {
     let system = plan.system().clone();
     let lost = |e| Failure::environment(format!("the working directory is gone: {e}"));
     let mut paths = BTreeMap::new();
@@ -395,7 +395,7 @@ pub fn settings(
         paths.insert(*node, NodePaths::of(folder, *node).map_err(lost)?);
     }
 
-    Ok(Settings {
+    Ok(DeploySettings {
         clock,
         system,
         nodes: paths,
@@ -494,7 +494,7 @@ mod tests {
         let folder = RunFolder::create(results.path(), "now", "kv", plan.seed).unwrap();
 
         let settings =
-            settings(&plan, &folder, &[], &Options::default(), RunClock::start()).unwrap();
+            settings(&plan, &folder, &[], &RunOptions::default(), RunClock::start()).unwrap();
         assert!(plan.has_rounds() && settings.node.replaceable);
     }
 }

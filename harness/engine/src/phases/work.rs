@@ -30,7 +30,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How long healing may take if the run ends early.
 const EARLY_HEAL_LIMIT: Duration = Duration::from_secs(3);
 /// The same if the cluster is to be asked afterwards, for which its nodes must be back.
-const INQUIRY_HEAL_LIMIT: Duration = Duration::from_secs(15);
+const READ_BACK_HEAL_LIMIT: Duration = Duration::from_secs(15);
 /// How long healing may take at the planned end of the run, apart from slow restarts. The nemesis needs
 /// less, because each of its steps has a limit.
 const HEAL_LIMIT: Duration = Nemesis::LONGEST_STOP.saturating_add(Duration::from_secs(5));
@@ -112,14 +112,15 @@ async fn work_and_heal(
     }
 
     // A run that stopped on a failed key is treated as a wrong answer, which has its own limit for healing.
-    let has_failed_key = run.nemesis_hooks.inquirer().is_some_and(|asker| asker.has_failed_key());
+    let has_failed_key =
+        run.nemesis_hooks.read_back_client().is_some_and(|asker| asker.has_failed_key());
     if ending == EndReason::Violated && has_failed_key {
         ending = EndReason::WrongAnswer;
     }
 
     let limit = match ending {
         EndReason::Complete => heal_limit(run),
-        EndReason::WrongAnswer => INQUIRY_HEAL_LIMIT,
+        EndReason::WrongAnswer => READ_BACK_HEAL_LIMIT,
         _ => EARLY_HEAL_LIMIT,
     };
 
@@ -257,9 +258,9 @@ fn spawn_workers(
         }
     }
 
-    if let Some(inquirer) = run.nemesis_hooks.inquirer() {
+    if let Some(read_back_client) = run.nemesis_hooks.read_back_client() {
         let hooks = run.nemesis_hooks.clone();
-        workers.spawn(inquirer.run(move || hooks.leader(), stopped.clone()));
+        workers.spawn(read_back_client.run(move || hooks.leader(), stopped.clone()));
     }
 
     // These workers ask each node for a write during a silence, to show whether another node has taken over.

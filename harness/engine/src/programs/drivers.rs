@@ -1,7 +1,7 @@
 //! Keeps the drivers running while the faults are played.
 
 use super::entry_points::EntryPoints;
-use super::execution::{Program, Runner};
+use super::execution::{Runner, UserProgram};
 use super::template::pick;
 use rand_chacha::ChaCha8Rng;
 use records::values::seed::Seed;
@@ -35,7 +35,7 @@ pub(crate) struct Drivers {
 /// A sequence of executions, one at a time.
 struct Lane {
     runner: Arc<Runner>,
-    programs: Vec<Program>,
+    programs: Vec<UserProgram>,
     rng: ChaCha8Rng,
     /// A serial driver takes this lock alone, and parallel drivers share it.
     turn: Arc<RwLock<()>>,
@@ -46,7 +46,7 @@ impl Drivers {
     /// Starts up to `at_once` drivers, and beside them one `anytime_` program at a time.
     pub(super) fn start(
         runner: &Arc<Runner>,
-        programs: &[Program],
+        programs: &[UserProgram],
         at_once: usize,
         seed: Seed,
     ) -> Self {

@@ -13,7 +13,7 @@ use systems::{ClientNotes, CommandOutput, NodeCommand};
 
 /// One of the user's programs.
 #[derive(Clone)]
-pub(crate) struct Program {
+pub(crate) struct UserProgram {
     pub(super) name: String,
     pub(super) role: ProgramRole,
     /// `None` if the program runs on this machine.
@@ -21,7 +21,7 @@ pub(crate) struct Program {
     pub(super) command: NodeCommand,
 }
 
-impl Program {
+impl UserProgram {
     /// Returns the executable file at `path` on this machine, without arguments.
     pub(super) fn at(path: &Path, role: ProgramRole) -> Self {
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
@@ -52,7 +52,7 @@ impl Runner {
     /// Runs a program until it ends or `is_over` completes. Dropping the future ends the program too.
     pub(super) async fn run(
         self: &Arc<Self>,
-        program: &Program,
+        program: &UserProgram,
         is_over: impl Future<Output = ()>,
     ) -> Ending {
         // Nothing is sent: dropping `stop` tells the thread to end the program.
@@ -76,12 +76,12 @@ impl Runner {
     }
 
     /// Returns whether a program must wait before its next execution, so that faults get their turn.
-    pub(super) fn holds_back(&self, program: &Program) -> bool {
+    pub(super) fn holds_back(&self, program: &UserProgram) -> bool {
         self.askers.lock().contains(&program.name) && !self.collector.quiet.have_faults_resumed()
     }
 
     /// Runs a program on this thread, and records how it ended.
-    fn execute(&self, program: &Program, is_over: &dyn Fn() -> bool) -> Ending {
+    fn execute(&self, program: &UserProgram, is_over: &dyn Fn() -> bool) -> Ending {
         let location = program.service.as_deref().unwrap_or(&self.machine);
         let source = Source { name: program.name.clone(), node: location.node() };
         let began = self.recorder.now();
@@ -103,7 +103,7 @@ impl Runner {
     /// Runs a program and reads its assertions. Returns how it ended, and whether it had started.
     fn attempt(
         &self,
-        program: &Program,
+        program: &UserProgram,
         location: &dyn Location,
         source: &Source,
         is_over: &dyn Fn() -> bool,
@@ -132,7 +132,7 @@ impl Runner {
     }
 
     /// Adds output to the clients' log, under the program's name unless the same execution wrote last.
-    fn log(&self, program: &Program, execution: u64, bytes: &[u8]) {
+    fn log(&self, program: &UserProgram, execution: u64, bytes: &[u8]) {
         let mut last = self.last_logged.lock();
         let is_continued = last.replace(execution) == Some(execution);
         let heading = if is_continued { String::new() } else { format!("--- {}\n", program.name) };

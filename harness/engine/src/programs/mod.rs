@@ -23,12 +23,12 @@ mod template;
 
 pub(super) use collector::AssertionCollector;
 pub(super) use drivers::Drivers;
-pub(super) use execution::Program;
+pub(super) use execution::UserProgram;
 
 use super::context::{RunContext, showing};
 use super::waiting::{show_wait, wait};
 use collector::Source;
-use deploy::Settings;
+use deploy::DeploySettings;
 use deploy::assertions;
 use deploy::launcher::{ClientsHost, EntryPoint};
 use entry_points::EntryPoints;
@@ -54,7 +54,7 @@ const GRACE_FOR_FINALLY: Duration = Duration::from_secs(60);
 /// Starts to read the assertions of all nodes and containers. This must precede their start, because they may
 /// overwrite what they state first.
 pub(super) fn collect(
-    settings: &Settings,
+    settings: &DeploySettings,
     folder: &RunFolder,
     recorder: Arc<Recorder>,
 ) -> std::io::Result<Arc<AssertionCollector>> {
@@ -71,9 +71,9 @@ pub(super) fn collect(
 pub(super) struct Programs {
     runner: Arc<Runner>,
     /// The programs of the workload.
-    all: Vec<Program>,
+    all: Vec<UserProgram>,
     /// The check of the command line or of the system's file.
-    check: Option<Program>,
+    check: Option<UserProgram>,
     entry_points: Option<Arc<EntryPoints>>,
 }
 
@@ -145,7 +145,7 @@ impl Programs {
     }
 
     /// Returns the first check of the template that may run after what has happened so far.
-    fn last_check(&self) -> Option<&Program> {
+    fn last_check(&self) -> Option<&UserProgram> {
         let is_work_whole = self.runner.cut_short.lock().is_none();
         let may_run = |role| {
             role == ProgramRole::Eventually || (role == ProgramRole::Finally && is_work_whole)
@@ -169,10 +169,10 @@ fn new_runner(run: &RunContext<'_>) -> Runner {
 }
 
 /// Returns the check that the command line names, or else that of the system's file.
-fn check_program(run: &RunContext<'_>) -> Result<Option<Program>, Failure> {
+fn check_program(run: &RunContext<'_>) -> Result<Option<UserProgram>, Failure> {
     let own = own_programs(run);
     if let Some(path) = run.plan.anchored_programs().check {
-        return Ok(Some(Program::at(&path, ProgramRole::Eventually)));
+        return Ok(Some(UserProgram::at(&path, ProgramRole::Eventually)));
     }
     let Some(command) = &own.check else { return Ok(None) };
     of_system(run, "check", command, ProgramRole::Eventually).map(Some)
@@ -205,7 +205,7 @@ async fn shown<T>(run: &RunContext<'_>, what: &str, step: impl Future<Output = T
 pub(super) async fn workload(
     run: &RunContext<'_>,
     limit: Duration,
-) -> Result<Vec<Program>, Failure> {
+) -> Result<Vec<UserProgram>, Failure> {
     // `own` holds the programs that the system itself names. The command line takes precedence.
     let own = own_programs(run);
     let path = run.plan.anchored_programs().workload.or_else(|| own.template.clone());
@@ -214,7 +214,7 @@ pub(super) async fn workload(
         (Some(path), _) if path.is_dir() => {
             (path.display().to_string(), template::files_on_machine(&path))
         }
-        (Some(path), _) => return Ok(vec![Program::at(&path, ProgramRole::SerialDriver)]),
+        (Some(path), _) => return Ok(vec![UserProgram::at(&path, ProgramRole::SerialDriver)]),
         (None, Some(own)) => {
             return Ok(vec![of_system(run, "workload", own, ProgramRole::SerialDriver)?]);
         }
@@ -268,7 +268,7 @@ async fn await_setup(
 async fn run_first(
     run: &RunContext<'_>,
     runner: &Arc<Runner>,
-    first: &Program,
+    first: &UserProgram,
     limit: Duration,
 ) -> Result<(), Failure> {
     let name = &first.name;
@@ -311,13 +311,13 @@ fn of_system(
     key: &str,
     own: &OwnCommand,
     role: ProgramRole,
-) -> Result<Program, Failure> {
+) -> Result<UserProgram, Failure> {
     let find = |name: &String| {
         let missing = || Failure::usage(format!("`programs.{key}`: there is no service `{name}`"));
         run.deployment.services().and_then(|services| services.service(name)).ok_or_else(missing)
     };
     let service = own.service.as_ref().map(find).transpose()?;
-    Ok(Program { name: format!("programs.{key}"), role, service, command: own.command.clone() })
+    Ok(UserProgram { name: format!("programs.{key}"), role, service, command: own.command.clone() })
 }
 
 /// Returns the variables that tell a program where the nodes are.

@@ -3,7 +3,7 @@
 //! One run plays one template. The seed chooses it, and also chooses one `first_` program, between a singleton driver and
 //! the other drivers, and one last check.
 
-use super::execution::Program;
+use super::execution::UserProgram;
 use deploy::launcher::Location;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng;
@@ -94,19 +94,19 @@ fn role(path: &Path) -> Option<ProgramRole> {
 pub(super) fn choose(
     files: Vec<TemplateFile>,
     rng: &mut ChaCha8Rng,
-) -> Result<Vec<Program>, String> {
+) -> Result<Vec<UserProgram>, String> {
     let Some(mut programs) = pick(templates_with_driver(files)?, rng) else {
         let prefixes = PREFIXES.iter().filter(|(_, role)| role.works()).map(|(prefix, _)| *prefix);
         return Err(format!("no file's name begins with {}", Vec::from_iter(prefixes).join(", ")));
     };
 
-    let mut take = |roles: &[ProgramRole]| -> Vec<Program> {
+    let mut take = |roles: &[ProgramRole]| -> Vec<UserProgram> {
         programs.extract_if(.., |program| roles.contains(&program.role)).collect()
     };
     let first = pick(take(&[ProgramRole::First]), rng);
 
     // A singleton driver runs alone, and all other drivers run as one set.
-    let mut driver_sets: Vec<Vec<Program>> =
+    let mut driver_sets: Vec<Vec<UserProgram>> =
         take(&[ProgramRole::SingletonDriver]).into_iter().map(|driver| vec![driver]).collect();
     driver_sets.push(take(&[ProgramRole::ParallelDriver, ProgramRole::SerialDriver]));
     driver_sets.retain(|drivers| !drivers.is_empty());
@@ -121,8 +121,8 @@ pub(super) fn choose(
 }
 
 /// Groups the programs among `files` by their folder, and returns the groups that have a driver.
-fn templates_with_driver(files: Vec<TemplateFile>) -> Result<Vec<Vec<Program>>, String> {
-    let mut templates: BTreeMap<PathBuf, Vec<Program>> = BTreeMap::new();
+fn templates_with_driver(files: Vec<TemplateFile>) -> Result<Vec<Vec<UserProgram>>, String> {
+    let mut templates: BTreeMap<PathBuf, Vec<UserProgram>> = BTreeMap::new();
     for TemplateFile { service, path, is_executable } in files {
         let (Some(role), Some(folder)) = (role(&path), path.parent()) else { continue };
         // Antithesis reserves the prefix `helper_` for what is not run as a test.
@@ -132,7 +132,7 @@ fn templates_with_driver(files: Vec<TemplateFile>) -> Result<Vec<Vec<Program>>, 
         if !is_executable {
             return Err(format!("{} is not executable; `chmod +x` it", path.display()));
         }
-        let program = Program { service, ..Program::at(&path, role) };
+        let program = UserProgram { service, ..UserProgram::at(&path, role) };
         templates.entry(folder.to_owned()).or_default().push(program);
     }
     let with_driver =
@@ -142,7 +142,7 @@ fn templates_with_driver(files: Vec<TemplateFile>) -> Result<Vec<Vec<Program>>, 
 
 /// Draws a check. A `finally_` program may be unable to run, so an `eventually_` program is drawn
 /// to follow it.
-fn choose_checks(checks: Vec<Program>, rng: &mut ChaCha8Rng) -> Vec<Program> {
+fn choose_checks(checks: Vec<UserProgram>, rng: &mut ChaCha8Rng) -> Vec<UserProgram> {
     let check = pick(checks.clone(), rng);
     let needs_fallback = check.as_ref().is_some_and(|check| check.role == ProgramRole::Finally);
     let mut fallbacks = if needs_fallback { checks } else { Vec::new() };

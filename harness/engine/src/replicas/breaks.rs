@@ -8,7 +8,7 @@
 
 use super::{DigestAnswer, LIMIT, PAUSE, are_comparable, ask, compared, states};
 use crate::observer::{ClusterView, KindView, Nodes};
-use crate::worker::Pace;
+use crate::worker::ClientPace;
 use history::NodeId;
 use parking_lot::Mutex;
 use recording::recorder::Journal;
@@ -44,7 +44,7 @@ impl Breaks {
     }
 
     /// Takes a break if one is due, and if the probes print digests. Returns whether it did.
-    pub(crate) async fn take(&self, pace: &Pace) -> bool {
+    pub(crate) async fn take(&self, pace: &ClientPace) -> bool {
         let began = Instant::now();
         let is_due = began >= *self.due.lock() && !self.view.has_violation();
         if !is_due || states(&ask(&self.nodes, &self.ids).await).next().is_none() {

@@ -3,7 +3,7 @@
 use super::cluster::{Cluster, HEARTBEAT};
 use super::trace::{Bug, Condition};
 use deploy::launcher::{
-    Abilities, ExitHook, ExitStatus, Inspection, LaunchError, Launcher, NodeSignal, Step,
+    Abilities, ExitHook, ExitStatus, Inspection, LaunchError, LaunchStep, Launcher, NodeSignal,
 };
 use deploy::traffic::Traffic;
 use deploy::{DeployError, NodeProcess};
@@ -33,7 +33,7 @@ impl Launcher for Cluster {
         self.lock().exit_hook = Some(Arc::new(hook));
     }
 
-    fn start(&self, _: &dyn System, spec: &NodeSpec, _: Step) -> Result<i32, LaunchError> {
+    fn start(&self, _: &dyn System, spec: &NodeSpec, _: LaunchStep) -> Result<i32, LaunchError> {
         let mut state = self.lock();
         if state.behaviour.loses_writes {
             Arc::make_mut(&mut state.data).values.clear();

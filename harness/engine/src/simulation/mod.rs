@@ -23,12 +23,12 @@ pub use cluster::{Call, Reply};
 pub use trace::{Bug, Condition, Trace};
 
 use crate::phases::start::{Launch, RunSetup};
-use crate::{Host, Options, RunResult, Signals, attempts};
+use crate::{Host, RunOptions, RunResult, Signals, attempts};
 use clap::{Args, FromArgMatches};
 use cluster::Behaviour;
 use deploy::Deployment;
 use parking_lot::Mutex;
-use plans::{Plan, Request, Subject};
+use plans::{Plan, Request, TestSubject};
 use recording::recorder::RunClock;
 use records::RunFolder;
 use records::event::{Event, Sink};
@@ -65,7 +65,7 @@ pub struct Simulation {
     /// The plan to play in place of that of the flags.
     recorded: Option<PlanRecord>,
     behaviour: Behaviour,
-    options: Options,
+    options: RunOptions,
     edit: Option<fn(&mut Plan)>,
     actions: Vec<(Duration, Action)>,
 }
@@ -174,7 +174,7 @@ impl Simulation {
         let seed = request.seed.unwrap_or(Seed(1));
         let cluster = Cluster::new(self.behaviour, seed);
         let system = SharedSystem::Owned(Arc::new(FakeSystem::new(&request, cluster.clone())));
-        let subject = Subject { system: Some(system), ..Subject::default() };
+        let subject = TestSubject { system: Some(system), ..TestSubject::default() };
 
         let mut plan = match self.recorded {
             Some(record) => recorded_plan(record, subject),
@@ -233,7 +233,7 @@ impl Simulation {
     }
 }
 
-fn recorded_plan(record: PlanRecord, subject: Subject) -> Plan {
+fn recorded_plan(record: PlanRecord, subject: TestSubject) -> Plan {
     let mut plan = Plan::from(record);
     plan.subject = subject;
     plan.check().unwrap();

@@ -7,7 +7,7 @@ use crate::simulation::{Bug, Condition, SimulatedRun, Simulation};
 use history::NodeId;
 use records::values::exit::Exit;
 use regex::Regex;
-use report::page::{self, Inputs};
+use report::page::{self, PageInputs};
 use serde_json::json;
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -66,7 +66,7 @@ static CLAUSE: LazyLock<Regex> = LazyLock::new(|| {
 
 /// Verifies the line `Fault`, and returns whether it names the planted cause.
 fn verify_sentences(run: &SimulatedRun, line: &str) -> bool {
-    let failed = Inputs::load(&run.folder).scene().unwrap().to.as_seconds();
+    let failed = PageInputs::load(&run.folder).scene().unwrap().to.as_seconds();
     let (planted, cause) = run.trace.cause.unwrap();
 
     // Every period that the line mentions must be a clause that this test can parse.

@@ -6,9 +6,9 @@ mod coverage;
 mod crashes;
 mod damage;
 mod explanations;
-mod inquiries;
 mod machine;
 mod overload;
+mod read_backs;
 mod recovery;
 mod replicas;
 mod roll_calls;
@@ -22,6 +22,7 @@ use crate::worker::{Clients, WorkerContext, suspects, with_reuse};
 use history::{Header, NodeId};
 use recording::recorder::Recorder;
 use serde_json::{Value, json};
+use std::assert_matches;
 use std::sync::Arc;
 use std::time::Duration;
 use workloads::{
@@ -236,7 +237,7 @@ async fn fail_fast_returns_at_the_first_violation_and_not_before() {
 
     record("read", Value::Null, json!(7));
     let seen = tokio::time::timeout(look, &mut watch).await.expect("nobody wrote 7");
-    assert!(matches!(seen, fail_fast::WatchResult::Violation), "{seen:?}");
+    assert_matches!(seen, fail_fast::WatchResult::Violation);
 }
 
 #[tokio::test(start_paused = true)]

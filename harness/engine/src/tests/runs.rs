@@ -23,7 +23,7 @@ fn invocations(run: &SimulatedRun, f: &str) -> usize {
 /// Returns the summary of a run, without line breaks in sentences.
 fn told(run: &SimulatedRun) -> String {
     let style = Style { columns: Some(1_000), ..Style::default() };
-    summary::render(run.verdict(), &summary::Context::default(), &style)
+    summary::render(run.verdict(), &summary::SummaryContext::default(), &style)
 }
 
 #[test]

@@ -3,7 +3,7 @@
 //! They follow the workload's [`Agenda`] and not the pace of the run, so an object is read as soon as it rests. The next
 //! fault may repair a difference, so a round waits until the nodes agree or the difference is proved.
 
-use super::{ClientRole, Pace, Session, WorkerContext};
+use super::{ClientPace, ClientRole, Session, WorkerContext};
 use history::{Header, Nanos, NodeId};
 use parking_lot::Mutex;
 use plans::Plan;
@@ -32,7 +32,7 @@ const PROOF_PARTS: u32 = 4;
 pub(crate) struct Inspector {
     agenda: Arc<Mutex<Agenda>>,
     context: WorkerContext,
-    pace: Arc<Pace>,
+    pace: Arc<ClientPace>,
     /// How long the nodes may take to agree.
     limit: Duration,
     /// How much longer rounds may wait for proofs. Other disputes are decided after the work.
@@ -48,7 +48,7 @@ impl Inspector {
         header: &Header,
         nodes: &[NodeId],
         context: WorkerContext,
-        pace: Arc<Pace>,
+        pace: Arc<ClientPace>,
     ) -> Self {
         let limit = plan.recovery_limit;
         let mut agenda = Agenda::new(header, nodes, limit, plan.seed.derive("reads"));

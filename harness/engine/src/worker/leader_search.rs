@@ -8,7 +8,7 @@
 //! too few misses, so its own routing is tested.
 
 use history::NodeId;
-use recording::recorder::{Recorder, Service};
+use recording::recorder::{Recorder, ServiceLog};
 use records::recovery::{UNKNOWN_REDIRECT, is_redirect, is_refusal};
 use workloads::{Completion, Object, Workload};
 
@@ -46,7 +46,7 @@ impl LeaderSearch {
         }
     }
 
-    fn add_refusal(&mut self, node: Option<NodeId>, error: &str, service: &Service) {
+    fn add_refusal(&mut self, node: Option<NodeId>, error: &str, service: &ServiceLog) {
         let leader = service.writers().leader();
         if leader != self.leader {
             self.leader = leader;

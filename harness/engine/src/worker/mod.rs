@@ -6,7 +6,7 @@
 //! reusable. A request still in flight therefore cannot be mistaken for one from the new process. Some workers leave such a
 //! request open, so that its answer counts (`late`).
 //!
-//! The run's generator decides what a worker does next, the run's [`Pace`] decides when, and the worker's
+//! The run's generator decides what a worker does next, the run's [`ClientPace`] decides when, and the worker's
 //! [`ClientRole`] decides which node it asks. A worker ends between two operations when the work phase ends.
 
 pub(crate) mod affinity;
@@ -26,7 +26,7 @@ pub(crate) mod suspects;
 pub(crate) use clients::Clients;
 pub(crate) use inspector::Inspector;
 pub(crate) use leader_search::has_stateless_clients;
-pub(crate) use pace::Pace;
+pub(crate) use pace::ClientPace;
 pub(crate) use reuse::with_reuse;
 pub(crate) use role::{ClientRole, makes_single_attempts, roles};
 pub(crate) use session::{Session, WorkerContext};
@@ -64,7 +64,7 @@ pub(crate) struct Worker {
     /// Whether the worker never retries mutating operations.
     pub single_attempts: bool,
     /// When operations start; shared by all workers.
-    pub pace: Arc<Pace>,
+    pub pace: Arc<ClientPace>,
     /// Which operations are invoked; shared by all workers.
     pub generator: SharedGenerator,
     /// The recorder and the clients.

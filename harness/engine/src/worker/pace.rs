@@ -30,7 +30,7 @@ const REST_POLL: Duration = Duration::from_millis(10);
 
 /// The times at which the operations of one run start, shared by its workers.
 #[derive(Debug)]
-pub(crate) struct Pace {
+pub(crate) struct ClientPace {
     /// The mean burst size.
     burst: u32,
     state: Mutex<PaceState>,
@@ -54,7 +54,7 @@ struct PaceState {
     fast_operations: u64,
 }
 
-impl Pace {
+impl ClientPace {
     /// Creates start times at a mean rate of `rate_per_second`, over all workers together. If the
     /// rate is zero, operations start without pauses.
     #[must_use]
@@ -194,8 +194,8 @@ mod tests {
     use super::*;
     use rand_chacha::rand_core::SeedableRng;
 
-    fn pace(rate: f64) -> Pace {
-        Pace::new(rate, ChaCha8Rng::seed_from_u64(7))
+    fn pace(rate: f64) -> ClientPace {
+        ClientPace::new(rate, ChaCha8Rng::seed_from_u64(7))
     }
 
     #[test]

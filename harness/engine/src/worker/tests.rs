@@ -7,7 +7,7 @@ use history::{NodeId, Process};
 use plans::ClientCounts;
 use recording::recorder::Recorder;
 use recording::recorder::RunClock;
-use records::recovery::{Claim, Input};
+use records::recovery::{Input, RecoveryClaim};
 use records::values::seed::Seed;
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -88,7 +88,7 @@ fn worker(number: usize, context: &WorkerContext) -> Worker {
         number,
         role: ClientRole::Follow,
         single_attempts: false,
-        pace: Arc::new(Pace::new(100.0, Seed(7).stream("pace"))),
+        pace: Arc::new(ClientPace::new(100.0, Seed(7).stream("pace"))),
         generator: Arc::new(Mutex::new(context.workload.generator(&settings).unwrap())),
         context: context.clone(),
     }
@@ -295,7 +295,7 @@ async fn most_operations_reach_each_new_leader_and_every_follower_is_asked() {
     let context = WorkerContext { clients, ..context(&Arc::default()) };
     let settings = Settings { seed: 7, keys: 3, retire_operations: 300, retire_unknown: 10 };
     let generator = Arc::new(Mutex::new(context.workload.generator(&settings).unwrap()));
-    let pace = Arc::new(Pace::new(40.0, Seed(7).stream("pace")));
+    let pace = Arc::new(ClientPace::new(40.0, Seed(7).stream("pace")));
     let nodes = [1, 2, 3].map(NodeId);
     let (_stop, end) = watch::channel(false);
     for (number, role) in roles(ClientCounts::divide(10, 3), &nodes).into_iter().enumerate() {
@@ -407,7 +407,11 @@ async fn a_failing_client_is_replaced_before_the_recovery_limit() {
     let recorder =
         Arc::new(Recorder::start_on(RunClock::simulated(), file, &Header::new("kv")).unwrap());
     let limit = Duration::from_secs(100);
-    recorder.recovery().set_claim(Claim { limit, serving: vec![NodeId(1)], ..Claim::default() });
+    recorder.recovery().set_claim(RecoveryClaim {
+        limit,
+        serving: vec![NodeId(1)],
+        ..RecoveryClaim::default()
+    });
     recorder.recovery().step(recorder.now(), Input::Healed { id: 1 });
     let mut session = Session::open(WorkerContext { recorder, ..context }, Some(NodeId(1)));
     let write = Invocation { f: "write", key: Some("k1".to_owned()), value: json!(1) };

@@ -5,7 +5,7 @@
 pub(super) mod local;
 
 use super::request::USUAL_ATTEMPT;
-use super::{Plan, Request, Subject};
+use super::{Plan, Request, TestSubject};
 use deploy::hosts::{self, HostFacts, HostSetup};
 use faults::{Capability, Fault};
 use records::values::duration::text;
@@ -284,7 +284,7 @@ pub(super) fn find_machines(
     request: &Request,
     system: &dyn System,
     nodes: u16,
-    subject: &Subject,
+    subject: &TestSubject,
 ) -> Result<Machines, Failure> {
     if subject.is_emulated {
         Ok(Machines::emulated())

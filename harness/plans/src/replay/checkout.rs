@@ -75,7 +75,7 @@ impl Plan {
         files.extend(self.upgrade.iter().filter_map(|upgrade| upgrade.variant.program.clone()));
         files.retain(|file| file != Path::new(OWN_PROGRAM));
         let directory = self.directory().unwrap_or_default();
-        files.iter().map(|file| file.strip_prefix(&directory).unwrap_or(file).to_owned()).collect()
+        files.iter().map(|file| file.trim_prefix(&directory).to_owned()).collect()
     }
 }
 

@@ -10,7 +10,7 @@ use super::schedule::entries::{check_entries, find_fault};
 use super::schedule::{budget, kinds, pacing, rounds, upgrade};
 use super::schedule_file::{self, WrittenSchedule};
 use super::workload::{find_operations, find_promise, requested_workload};
-use super::{ClientCounts, Plan, PlanRecord, Request, Subject, programs, ranges};
+use super::{ClientCounts, Plan, PlanRecord, Request, TestSubject, programs, ranges};
 use crate::shards_and_relays;
 use faults::{NodeKind, Schedule};
 use node_settings::{
@@ -39,14 +39,14 @@ impl Plan {
     /// # Errors
     /// When a name is unknown, a number is out of range, or a fault could have no effect.
     pub fn resolve(request: &Request, seed: Seed) -> Result<Self, Failure> {
-        Self::resolve_for(request, seed, Subject::default())
+        Self::resolve_for(request, seed, TestSubject::default())
     }
 
     /// Like [`Self::resolve`], with what a test brings along, or with the loaded system of an earlier plan.
     pub fn resolve_for(
         request: &Request,
         seed: Seed,
-        mut subject: Subject,
+        mut subject: TestSubject,
     ) -> Result<Self, Failure> {
         let draws_thresholds = is_drawn(request);
         let (ref request, drawn_arguments) =
@@ -72,7 +72,7 @@ impl Plan {
         system: &dyn System,
         request: &Request,
         seed: Seed,
-        subject: Subject,
+        subject: TestSubject,
     ) -> Result<Self, Failure> {
         let selection = request.selection();
         let workload = requested_workload(request, system, &subject)?;

@@ -1,7 +1,7 @@
 //! Sets the pacing of a plan, and passes it on to the nemesis.
 
 use crate::{Pacing, Plan, Request};
-use faults::{LoadLimits, Playback, Settings};
+use faults::{LoadLimits, Playback, ScheduleSettings};
 use std::time::Duration;
 use systems::{Profile, System};
 
@@ -16,8 +16,8 @@ impl Plan {
     pub const LONGEST_EXTENSION: Duration = Duration::from_secs(120);
 
     /// Returns what the nemesis may draw.
-    pub fn schedule_settings(&self) -> Settings {
-        Settings {
+    pub fn schedule_settings(&self) -> ScheduleSettings {
+        ScheduleSettings {
             classes: self.drawn_classes().map(str::to_owned).collect(),
             intensities: self.intensities.clone(),
             nodes: self.nodes.into(),

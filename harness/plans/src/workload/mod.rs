@@ -6,7 +6,7 @@ pub(super) mod model;
 
 use super::programs;
 use super::request::Request;
-use super::{Plan, Subject};
+use super::{Plan, TestSubject};
 use records::plan::workload::{by_name, check_model};
 use records::values::exit::Failure;
 use systems::{PROGRAMS, System};
@@ -16,7 +16,7 @@ use workloads::{ExternalModel, Workload};
 pub(super) fn requested_workload(
     request: &Request,
     system: &dyn System,
-    subject: &Subject,
+    subject: &TestSubject,
 ) -> Result<&'static dyn Workload, Failure> {
     if let Some(own) = subject.own.get() {
         return Ok(own);

@@ -1,7 +1,7 @@
 //! Starts the model that a command line or the plan of a replay names.
 
 use super::find_workload;
-use crate::{Plan, Subject};
+use crate::{Plan, TestSubject};
 use records::plan::model::{self, HINT};
 use records::values::exit::Failure;
 use std::path::Path;
@@ -15,7 +15,7 @@ pub fn load_model(path: &Path) -> Result<&'static ExternalModel, Failure> {
         .map_err(|why| model::failure(path, &why))
 }
 
-impl Subject {
+impl TestSubject {
     /// Starts the model of a run, if it has one.
     pub(crate) fn start_model(
         &mut self,

@@ -4,7 +4,7 @@
 use super::{JsonLines, Recorder};
 use crate::live_recovery::LiveRecovery;
 use history::{Nanos, NodeId};
-use records::recovery::{Input, Progress, WaitRecord};
+use records::recovery::{Input, NodeProgress, WaitRecord};
 use records::values::secrets::Secrets;
 use records::{Observation, ObservationHeader, Observed};
 use std::fs::File;
@@ -53,7 +53,7 @@ impl Journal {
     }
 
     /// Takes every answer to a status request, and records it if the node has stayed behind for too long.
-    pub fn note_progress(&self, node: NodeId, progress: Option<Progress>) {
+    pub fn note_progress(&self, node: NodeId, progress: Option<NodeProgress>) {
         let now = self.now();
         if let Some(behind) = self.recorder.recovery().note_status(now, node, progress) {
             self.record_at(now, behind);

@@ -37,7 +37,7 @@ pub(crate) use live_counts::LiveCounts;
 pub use live_counts::{Count, Counts, Throughput};
 pub use records::JsonLines;
 pub use revisions::RevisionLog;
-pub use service::Service;
+pub use service::ServiceLog;
 
 use super::exchanges::ExchangeLog;
 use super::live_recovery::LiveRecovery;
@@ -113,7 +113,7 @@ struct RecorderState {
     /// How many of them have ended.
     message_faults_ended: u64,
     live_counts: LiveCounts,
-    service: Service,
+    service: ServiceLog,
     /// Set by the first failed write. After that nothing is recorded, so that the history has no gap.
     broken: Option<String>,
 }
@@ -206,7 +206,7 @@ impl Recorder {
                 message_faults_started: 0,
                 message_faults_ended: 0,
                 live_counts: LiveCounts::default(),
-                service: Service::new(properties.reads),
+                service: ServiceLog::new(properties.reads),
                 broken: None,
             }),
         })
@@ -374,7 +374,7 @@ impl Recorder {
     }
 
     /// Returns when each node last served clients.
-    pub fn service(&self) -> Service {
+    pub fn service(&self) -> ServiceLog {
         self.lock().service.clone()
     }
 

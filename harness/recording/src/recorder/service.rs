@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 /// When the latest successful operations were invoked, for each node that answered them.
 #[derive(Clone, Debug, Default)]
-pub struct Service {
+pub struct ServiceLog {
     /// The functions that change nothing.
     reads: &'static [&'static str],
     /// The key `None` stands for clients that do not say which node answered.
@@ -23,7 +23,7 @@ struct LatestOperations {
     ok_write: Option<Nanos>,
 }
 
-impl Service {
+impl ServiceLog {
     /// Returns an empty record for a workload whose functions `reads` change nothing.
     pub(crate) fn new(reads: &'static [&'static str]) -> Self {
         Self { reads, ..Self::default() }
@@ -80,7 +80,7 @@ mod tests {
 
     #[test]
     fn a_transaction_that_only_reads_is_no_write() {
-        let service = Service::new(&["poll"]);
+        let service = ServiceLog::new(&["poll"]);
         assert!(!service.is_write("poll", &Value::Null));
         assert!(!service.is_write("txn", &json!([["r", 1, null]])));
         assert!(service.is_write("txn", &json!([["r", 1, null], ["append", 1, 2]])));

@@ -2,6 +2,7 @@
 
 use super::*;
 use serde_json::json;
+use std::assert_matches;
 use std::io::{BufRead, BufReader, Seek, SeekFrom};
 use std::sync::Arc;
 use workloads::Invocation;
@@ -51,11 +52,11 @@ fn a_process_has_one_open_call_and_is_retired_by_info() {
     let process = recorder.new_process();
     let call = recorder.invoke(process, &write(1), None).unwrap();
     let second = recorder.invoke(process, &write(2), None);
-    assert!(matches!(second, Err(RecordError::Protocol { .. })));
+    assert_matches!(second, Err(RecordError::Protocol { .. }));
 
     let info = Completion::Info { error: "timeout".to_owned() };
     assert!(recorder.complete(call, &info, None).unwrap().retired);
-    assert!(matches!(recorder.invoke(process, &write(3), None), Err(RecordError::Protocol { .. })));
+    assert_matches!(recorder.invoke(process, &write(3), None), Err(RecordError::Protocol { .. }));
     assert_ne!(recorder.new_process(), process);
 }
 

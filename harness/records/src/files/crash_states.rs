@@ -157,7 +157,7 @@ impl StateFolder {
 
     /// Returns what stands in for a path of the live nodes.
     pub fn copy_of(&self, path: &Path) -> Confined {
-        self.nodes.join(path.strip_prefix(&self.live).unwrap_or(path))
+        self.nodes.join(path.trim_prefix(&self.live))
     }
 }
 

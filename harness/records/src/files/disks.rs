@@ -61,6 +61,7 @@ pub fn read(folder: &RunFolder) -> Record<Vec<DiskNote>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     #[test]
     fn the_file_has_only_the_limitations_of_its_format() {
@@ -69,9 +70,7 @@ mod tests {
         let note = |limitation| DiskNote { node: NodeId(1), limitation, time: Nanos(0) };
         let known = note(Limitation::UnknownRange);
         write(&folder, vec![note(Limitation::ForeignSync), known]).unwrap();
-        assert!(
-            matches!(read(&folder), Record::Present(notes) if notes == [known]),
-            "`ForeignSync` is not a part of this file's format"
-        );
+        assert_matches!(read(&folder), Record::Present(notes) if notes == [known],
+            "`ForeignSync` is not a part of this file's format");
     }
 }

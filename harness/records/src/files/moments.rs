@@ -2,7 +2,7 @@
 
 use crate::{ResultsError, RunFolder, write_json};
 use faults::migrate::FirstMomentLog;
-use faults::{Catalog, MomentLog};
+use faults::{MomentCatalog, MomentLog};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -32,7 +32,7 @@ struct Versioned<T> {
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 struct Shared {
-    systems: BTreeMap<String, Catalog>,
+    systems: BTreeMap<String, MomentCatalog>,
     /// The systems, the one that was tested last first. A file of 0.6 or earlier lists none.
     recent: Vec<String>,
 }
@@ -50,7 +50,7 @@ impl Shared {
     }
 
     /// Returns what is known about a system, and notes that it was tested last.
-    fn touch(&mut self, system: &str) -> &mut Catalog {
+    fn touch(&mut self, system: &str) -> &mut MomentCatalog {
         self.recent.retain(|other| other != system);
         self.recent.insert(0, system.to_owned());
         self.systems.entry(system.to_owned()).or_default()
@@ -108,7 +108,7 @@ pub fn usual_shared_file(results: &Path) -> PathBuf {
 }
 
 /// Returns the moments that earlier runs have learned about a system.
-pub fn read_shared(path: &Path, system: &str) -> Result<Catalog, ResultsError> {
+pub fn read_shared(path: &Path, system: &str) -> Result<MomentCatalog, ResultsError> {
     Ok(Shared::read(path)?.systems.remove(system).unwrap_or_default())
 }
 
@@ -116,7 +116,7 @@ pub fn read_shared(path: &Path, system: &str) -> Result<Catalog, ResultsError> {
 pub fn update_shared(
     path: &Path,
     system: &str,
-    change: impl FnOnce(&mut Catalog),
+    change: impl FnOnce(&mut MomentCatalog),
 ) -> Result<(), ResultsError> {
     update(path, |shared| change(shared.touch(system)))
 }
@@ -163,7 +163,7 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    fn seen(count: u64) -> Catalog {
+    fn seen(count: u64) -> MomentCatalog {
         serde_json::from_value(json!({"accept": {"seen": count}})).unwrap()
     }
 

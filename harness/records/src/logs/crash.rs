@@ -17,7 +17,7 @@ const LAST_LINES: usize = 100;
 
 /// What tells a fatal error from those at other places in the code.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Cause {
+pub struct LoggedCause {
     /// The innermost error, with the file of the first of the `functions`.
     pub error: String,
     /// The first functions of the program's own code, the innermost first.

@@ -7,14 +7,14 @@ use super::refusals::Refusals;
 use super::replicas::Deficit;
 use super::shards::ShardDuty;
 use super::streak::{Access, Streak};
-use super::{CalmPeriod, Recovery};
+use super::{CalmPeriod, RecoveryMonitor};
 use history::NodeId;
 use std::time::Duration;
 
 /// Under load, a lock may be released late. Refusals that last for so many times the limit are the system's own.
 const LIMITS_OF_REFUSALS: u32 = 2;
 
-impl Recovery {
+impl RecoveryMonitor {
     /// Returns whether the system has missed its stated limit in any period.
     pub fn has_missed_limit(&self) -> bool {
         let earlier = self.earlier.iter().flat_map(|(_, delays)| delays);

@@ -6,7 +6,7 @@
 //! without any success count even so.
 
 use super::{
-    Access, Attempt, CalmPeriod, Claim, DECLINED, Delay, Duty, LostTime, Streak, is_refusal,
+    Access, Attempt, CalmPeriod, DECLINED, Delay, Duty, LostTime, RecoveryClaim, Streak, is_refusal,
 };
 use history::{Kind, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -63,7 +63,12 @@ impl FunctionDuties {
     /// Counts an attempt for its function, both through its node and through any node (`None`).
     ///
     /// `period` is the time without any fault in which the whole attempt lies.
-    pub(super) fn add(&mut self, attempt: &Attempt<'_>, period: Option<CalmPeriod>, claim: &Claim) {
+    pub(super) fn add(
+        &mut self,
+        attempt: &Attempt<'_>,
+        period: Option<CalmPeriod>,
+        claim: &RecoveryClaim,
+    ) {
         let function_via = |node| Function { name: attempt.f.to_owned(), node };
         let access = Access::new(
             attempt.only_reads(claim) || claim.functions.subscriptions.contains(&attempt.f),
@@ -109,7 +114,12 @@ impl FunctionDuties {
     /// Counts a failure against a function that has worked before and has not yet recovered.
     ///
     /// Before the first fault, this only notes the error as usual for the function.
-    fn add_calm_failure(&mut self, attempt: &Attempt<'_>, period: CalmPeriod, claim: &Claim) {
+    fn add_calm_failure(
+        &mut self,
+        attempt: &Attempt<'_>,
+        period: CalmPeriod,
+        claim: &RecoveryClaim,
+    ) {
         let error = (attempt.f.to_owned(), attempt.error.to_owned());
         let is_before_first_fault = period.after.is_none();
         if is_before_first_fault {
@@ -154,7 +164,7 @@ impl FunctionDuties {
     }
 
     /// Returns a delay for each function that has failed for the whole limit, and too often for chance.
-    pub(super) fn delays(&self, claim: &Claim) -> Vec<Delay> {
+    pub(super) fn delays(&self, claim: &RecoveryClaim) -> Vec<Delay> {
         let delay = |(subject, streak): (&Subject, &Streak)| {
             let wait = streak.long_wait(claim.limit)?;
             let (function, is_explained) = subject.clone();
@@ -202,7 +212,7 @@ fn least_failures((_, is_explained): &Subject) -> u64 {
 }
 
 /// Returns whether a healthy system may fail like this.
-fn may_be_right(attempt: &Attempt<'_>, claim: &Claim) -> bool {
+fn may_be_right(attempt: &Attempt<'_>, claim: &RecoveryClaim) -> bool {
     // A model lists the functions that cannot complete in some state. Without a model, only the functions that are
     // known to complete must answer.
     let must_answer = match &claim.waiting {

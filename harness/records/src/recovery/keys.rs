@@ -4,7 +4,7 @@
 //! whichever node. A *relapse* is a streak that no fault precedes, or that begins after the key had recovered. The load
 //! alone can cause one, so it counts only if it lasts to the end of the run.
 
-use super::{Access, Attempt, CalmPeriod, Claim, DECLINED, Delay, Duty, Streak};
+use super::{Access, Attempt, CalmPeriod, DECLINED, Delay, Duty, RecoveryClaim, Streak};
 use history::Nanos;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,7 +38,12 @@ impl KeyDuties {
     /// Ends the streak of the attempt's keys if they were served, and extends it if they should have been.
     ///
     /// `period` is the calm period in which the whole attempt lies.
-    pub(super) fn add(&mut self, attempt: &Attempt<'_>, period: Option<CalmPeriod>, claim: &Claim) {
+    pub(super) fn add(
+        &mut self,
+        attempt: &Attempt<'_>,
+        period: Option<CalmPeriod>,
+        claim: &RecoveryClaim,
+    ) {
         let is_read = attempt.only_reads(claim);
         let subject = Subject { keys: keys_of(attempt), access: Access::new(is_read) };
         // Unless the system reads a missing key as null, a read of a deleted key may rightly fail.

@@ -1,6 +1,6 @@
 //! Decides whether a system has recovered, and whether it did so in time.
 //!
-//! [`Recovery`] is a state machine without I/O and without a clock. The recorder feeds it while a run goes on,
+//! [`RecoveryMonitor`] is a state machine without I/O and without a clock. The recorder feeds it while a run goes on,
 //! and the check `recovery` feeds it the same events from the files. So the engine waits for what the verdict demands.
 //!
 //! ```text
@@ -38,7 +38,7 @@ mod waits;
 
 pub use delays::{Delay, Duty, Service};
 pub use functions::{Function, LEAST_EXPLAINED};
-pub use health::{Baseline, Progress};
+pub use health::{Baseline, NodeProgress};
 pub use lost_time::{Loss, LostTime, Wait, time_between};
 pub use redirect::{UNKNOWN_REDIRECT, error_of_declined, is_redirect, is_refusal};
 pub use refusals::Refusals;
@@ -71,7 +71,7 @@ const CURE: u64 = u64::MAX;
 
 /// What a system must do after a fault.
 #[derive(Clone, Debug, Default)]
-pub struct Claim {
+pub struct RecoveryClaim {
     pub limit: Duration,
     /// Whether the system itself states the limit.
     pub is_stated: bool,
@@ -89,7 +89,7 @@ pub struct Claim {
     pub may_redirect: bool,
 }
 
-impl Claim {
+impl RecoveryClaim {
     fn may_wait(&self, f: &str) -> bool {
         self.waiting.as_ref().is_some_and(|waiting| waiting.contains(f))
     }
@@ -113,7 +113,7 @@ pub enum Input<'a> {
     Shards(&'a ShardEvent),
     Lost(Loss),
     /// A node answered a status request, or did not. Like the following inputs, this one exists only during a run.
-    Status(NodeId, Option<Progress>),
+    Status(NodeId, Option<NodeProgress>),
     /// Whether every shard has a leader and no lasting transaction.
     ShardsSettled(bool),
     Learned(Baseline),
@@ -142,8 +142,8 @@ pub struct CalmPeriod {
 
 /// The state machine. Inputs must come in the order of their times.
 #[derive(Debug, Default)]
-pub struct Recovery {
-    claim: Claim,
+pub struct RecoveryMonitor {
+    claim: RecoveryClaim,
     pub lost: LostTime,
     now: Nanos,
     /// The faults in effect by id, and whether each is a handover.
@@ -170,8 +170,8 @@ pub struct Recovery {
     pub longest_earlier: Duration,
 }
 
-impl Recovery {
-    pub fn new(claim: Claim, lost: LostTime) -> Self {
+impl RecoveryMonitor {
+    pub fn new(claim: RecoveryClaim, lost: LostTime) -> Self {
         let replicas = ReplicaDuties::new(&claim.kinds, claim.limit);
         Self { claim, lost, replicas, ..Self::default() }
     }

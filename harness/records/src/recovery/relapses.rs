@@ -3,7 +3,7 @@
 //! `service` follows a service up to its first success after a heal. This file follows it from then on, and before the
 //! first fault from the first successful write.
 
-use super::{Attempt, Claim, Delay, Duty, Service, Streak};
+use super::{Attempt, Delay, Duty, RecoveryClaim, Service, Streak};
 use history::Nanos;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,7 +20,12 @@ pub(super) struct Relapses {
 
 impl Relapses {
     /// Ends the relapse of a service, and keeps it if it took the limit.
-    pub(super) fn succeed(&mut self, service: Service, attempt: &Attempt<'_>, claim: &Claim) {
+    pub(super) fn succeed(
+        &mut self,
+        service: Service,
+        attempt: &Attempt<'_>,
+        claim: &RecoveryClaim,
+    ) {
         let Some(last_success) = self.last_successes.insert(service, attempt.ended) else { return };
         let attempt = &Attempt { invoked: attempt.invoked.max(last_success), ..*attempt };
         let mut streak = self.open.remove(&service).unwrap_or_else(|| Streak::new(attempt.invoked));

@@ -9,7 +9,7 @@
 
 use super::relapses::Relapses;
 use super::streak::is_long_pause;
-use super::{Access, Attempt, Claim, Service, Streak, is_refusal};
+use super::{Access, Attempt, RecoveryClaim, Service, Streak, is_refusal};
 use history::{Kind, Nanos, NodeId};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -27,7 +27,7 @@ impl ServiceDuties {
     /// Counts an attempt for its nodes, and then for the cluster as a whole.
     ///
     /// `is_working` says that the run is in its work phase, where not every failure counts.
-    pub(super) fn add(&mut self, attempt: &Attempt<'_>, is_working: bool, claim: &Claim) {
+    pub(super) fn add(&mut self, attempt: &Attempt<'_>, is_working: bool, claim: &RecoveryClaim) {
         let access = Access::new(claim.functions.reads.contains(&attempt.f));
         let only_reads = attempt.only_reads(claim);
         let is_redirect = attempt.was_redirected();
@@ -45,7 +45,7 @@ impl ServiceDuties {
         access: Access,
         is_outage: bool,
         is_working: bool,
-        claim: &Claim,
+        claim: &RecoveryClaim,
     ) {
         let is_redirect = attempt.was_redirected();
         let pause_limit = is_working.then_some(claim.limit);
@@ -83,7 +83,7 @@ impl ServiceDuties {
         access: Access,
         is_outage: bool,
         is_working: bool,
-        claim: &Claim,
+        claim: &RecoveryClaim,
     ) {
         let is_redirect = attempt.was_redirected();
         let pause_limit = is_working.then_some(claim.limit);

@@ -1,6 +1,8 @@
 //! The attempts of clients at one duty, up to the first success.
 
-use super::{Claim, Delay, Duty, UNKNOWN_REDIRECT, Wait, is_redirect, is_refusal, time_between};
+use super::{
+    Delay, Duty, RecoveryClaim, UNKNOWN_REDIRECT, Wait, is_redirect, is_refusal, time_between,
+};
 use history::{Kind, Nanos, NodeId};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -69,7 +71,7 @@ impl Attempt<'_> {
     }
 
     /// Returns whether the state may have kept the operation from completing. That of a recovery key never does.
-    pub(super) fn may_have_waited(&self, claim: &Claim) -> bool {
+    pub(super) fn may_have_waited(&self, claim: &RecoveryClaim) -> bool {
         let is_of_recovery = self.key.is_some_and(|key| key.starts_with("recovery-"));
         claim.may_wait(self.f) && !self.is_ok() && !self.was_redirected() && !is_of_recovery
     }
@@ -83,24 +85,24 @@ impl Attempt<'_> {
     }
 
     /// Returns whether this is a read or a read-only transaction.
-    pub(super) fn only_reads(&self, claim: &Claim) -> bool {
+    pub(super) fn only_reads(&self, claim: &RecoveryClaim) -> bool {
         claim.functions.reads.contains(&self.f)
             || self.steps().is_some_and(|steps| steps.iter().all(|step| step[0] == "r"))
     }
 
     /// Returns whether the operation may change the state.
-    pub fn is_change(&self, claim: &Claim) -> bool {
+    pub fn is_change(&self, claim: &RecoveryClaim) -> bool {
         !self.only_reads(claim) && !claim.functions.subscriptions.contains(&self.f)
     }
 
     /// Returns whether no state of the data keeps the operation from succeeding at once.
-    pub fn must_succeed(&self, claim: &Claim) -> bool {
+    pub fn must_succeed(&self, claim: &RecoveryClaim) -> bool {
         !claim.functions.subscriptions.contains(&self.f)
             && (self.only_reads(claim) || claim.functions.unconditional.contains(&self.f))
     }
 
     /// Returns whether the node that was asked has failed to serve, whatever the data is. A redirect counts.
-    pub fn is_unserved(&self, claim: &Claim) -> bool {
+    pub fn is_unserved(&self, claim: &RecoveryClaim) -> bool {
         if self.is_ok() || !self.was_sent() || self.may_have_waited(claim) {
             return false;
         }

@@ -195,6 +195,16 @@ pub fn thousands(number: u64) -> String {
     text
 }
 
+/// Returns a number with its noun, such as `1 fault` or `1,200 crashes`.
+pub fn counted(count: u64, noun: &str) -> String {
+    let ending = match count {
+        1 => "",
+        _ if noun.ends_with(['s', 'h', 'x']) => "es",
+        _ => "s",
+    };
+    format!("{} {noun}{ending}", thousands(count))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

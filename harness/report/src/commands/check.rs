@@ -12,9 +12,10 @@ use crate::exhibits::{self, Sources};
 use crate::terminal::files::{self, FileResult};
 use crate::terminal::progress::{Progress, busy};
 use crate::terminal::style::Style;
-use crate::terminal::{self, status, summary};
+use crate::terminal::{self, summary};
 use records::RunFolder;
 use records::values::exit::{Exit, Failure};
+use records::values::text::counted;
 use std::io::{IsTerminal, Read};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -163,7 +164,7 @@ fn judge(
     path: &Path,
     args: &CheckArgs,
     model: Option<&'static ExternalModel>,
-) -> Result<(CheckOutput, summary::Context), Failure> {
+) -> Result<(CheckOutput, summary::SummaryContext), Failure> {
     let options = check_options(args);
     let path = judging::locate(path)?;
     tracing::debug!(?options, "judging {}", path.display());
@@ -174,7 +175,7 @@ fn judge(
         let judged = judging::read_and_judge(&path, &options, model, &|recorded| {
             show_size(recorded, &progress)
         })?;
-        (judged, summary::Context::default())
+        (judged, summary::SummaryContext::default())
     };
     let bug = judged.recorded.plan.as_ref().and_then(|plan| plan.bug.as_deref());
     context.workload = summary::subject(&judged.recorded.history.header.workload, bug);
@@ -204,7 +205,7 @@ fn report_arguments(path: &Path, args: &HistoryArgs) -> String {
 
 /// Shows how many operations are being checked.
 fn show_size(recorded: &CheckInput, progress: &Progress) {
-    let with = status::count(recorded.history.operations.len() as u64, "operation");
+    let with = counted(recorded.history.operations.len() as u64, "operation");
     tracing::debug!(workload = recorded.history.header.workload, "read {with}");
     progress.show(busy("Checking", with));
 }
@@ -253,13 +254,13 @@ fn judge_and_save(
     options: &CheckOptions,
     model: Option<&'static ExternalModel>,
     progress: &Progress,
-) -> Result<(CheckOutput, summary::Context), Failure> {
+) -> Result<(CheckOutput, summary::SummaryContext), Failure> {
     let folder = RunFolder::open(path).map_err(|e| Failure::usage(e.to_string()))?;
     let limits = ReadLimits::new(options);
     let recorded = CheckInput::from_folder_within(&folder, &limits);
     // If a limit stopped the reading, that is the result, and any error in `recorded` is ignored.
     if let Some(output) = judging::unread(path, CheckName::History, &limits) {
-        return Ok((output, summary::Context::default()));
+        return Ok((output, summary::SummaryContext::default()));
     }
     let recorded = recorded?.with_model(model);
     show_size(&recorded, progress);
@@ -283,12 +284,12 @@ fn judge_and_save(
         }
         Some(path.join(name).display().to_string())
     };
-    let context = summary::Context {
+    let context = summary::SummaryContext {
         counterexample: path_if_present(folder.counterexample()),
         report: path_if_present(folder.report()),
         replay: Some(path.display().to_string()),
         seed: judged.recorded.plan.as_ref().map(|plan| plan.seed.to_string()),
-        ..summary::Context::default()
+        ..summary::SummaryContext::default()
     };
     Ok((judged, context))
 }

@@ -12,10 +12,10 @@ const COLUMNS: usize = 80;
 
 /// The pages of the manual, which [`manual!`](crate::manual) embeds.
 #[derive(Clone, Copy)]
-pub struct Manual(pub &'static [Page]);
+pub struct Manual(pub &'static [ManualPage]);
 
 /// One page of the manual.
-pub struct Page {
+pub struct ManualPage {
     pub section: &'static str,
     /// The path of the file in the repository.
     pub path: &'static str,
@@ -27,7 +27,7 @@ pub struct Page {
     pub text: &'static str,
 }
 
-impl Page {
+impl ManualPage {
     /// Returns all words that show the page.
     fn names(&self) -> impl Iterator<Item = &'static str> {
         std::iter::once(self.topic).chain(self.synonyms.iter().copied())
@@ -63,24 +63,24 @@ impl Manual {
             return Ok(command.render_long_help().to_string());
         }
 
-        let mut known: Vec<&str> = self.0.iter().flat_map(Page::names).collect();
+        let mut known: Vec<&str> = self.0.iter().flat_map(ManualPage::names).collect();
         known.extend(commands(&cli));
         Err(Failure::unknown_name("topic", topic, "harness help", &known))
     }
 
     /// Finds a page by one of its names, or by its path below `docs/`, such as `start/guide`.
-    fn page(self, topic: &str) -> Option<&'static Page> {
+    fn page(self, topic: &str) -> Option<&'static ManualPage> {
         let path = format!("docs/{topic}.md");
         self.0.iter().find(|page| page.path == path || page.names().any(|name| name == topic))
     }
 
     /// Returns a page as plain text.
-    fn render(self, page: &Page, columns: usize) -> String {
+    fn render(self, page: &ManualPage, columns: usize) -> String {
         Renderer { columns, reference: &|target| self.reference(page, target) }.render(page.text)
     }
 
     /// Returns how a user in a terminal follows a link of a page: by a command, a path in the repository, or a URL.
-    fn reference(self, from: &Page, target: &str) -> Option<String> {
+    fn reference(self, from: &ManualPage, target: &str) -> Option<String> {
         if target.contains("://") {
             return Some(target.to_owned());
         }

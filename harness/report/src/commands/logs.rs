@@ -6,7 +6,7 @@ use crate::log_text::{self, seconds};
 use crate::page::content::Page;
 use crate::page::logs::events::{self, EventKind, RunEvent};
 use crate::page::logs::window;
-use crate::page::{self, Inputs};
+use crate::page::{self, PageInputs};
 use crate::terminal;
 use crate::terminal::progress::{Progress, busy};
 use crate::terminal::style::Style;
@@ -80,7 +80,7 @@ struct Filter {
 impl Filter {
     /// Builds the filter from the flags. `names` are the nodes and logs of the run. `--around` selects the time and the key
     /// of the violation.
-    fn new(args: &Args, inputs: &Inputs, names: &[String]) -> Result<Self, Failure> {
+    fn new(args: &Args, inputs: &PageInputs, names: &[String]) -> Result<Self, Failure> {
         if let Some(name) = args.node.iter().find(|name| !names.contains(name)) {
             let failure = Failure::usage(format!("the run has no node or log `{name}`"));
             return Err(failure.hint(format!("it has: {}", names.join(", "))));
@@ -142,7 +142,7 @@ pub fn execute(args: &Args) -> Result<Exit, Failure> {
 
     let quiet = false;
     let progress = Progress::start(quiet, busy("Reading", args.run.display().to_string()));
-    let inputs = Inputs::load(&folder);
+    let inputs = PageInputs::load(&folder);
     let page = page::build(&inputs);
     let logs: Vec<LogFile> = folder.logs().into_iter().filter(|log| log.path.is_file()).collect();
     let names = source_names(&logs, &page);
@@ -230,7 +230,7 @@ fn event_lines<'a>(events: impl Iterator<Item = RunEvent> + 'a, filter: &'a Filt
 
 /// Returns the operations in the time and on the key of the filter, except those of the proof.
 fn operations<'a>(
-    inputs: &'a Inputs,
+    inputs: &'a PageInputs,
     page: &Page,
     filter: &'a Filter,
 ) -> impl Iterator<Item = RunEvent> + use<'a> {

@@ -102,7 +102,7 @@ macro_rules! manual {
         }
     };
     ($root:literal; $($title:literal { $($topic:literal $(| $synonym:literal)* in $path:literal: $about:literal;)+ })+) => {
-        $crate::commands::help::Manual(&[$($($crate::commands::help::Page {
+        $crate::commands::help::Manual(&[$($($crate::commands::help::ManualPage {
             section: $title,
             path: $path,
             topic: $topic,

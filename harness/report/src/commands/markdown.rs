@@ -95,8 +95,8 @@ impl Renderer<'_> {
 
     fn cells(&self, row: &str) -> Vec<String> {
         let row = row.trim().replace("\\|", "\0");
-        let row = row.strip_prefix('|').unwrap_or(&row);
-        let cells = row.strip_suffix('|').unwrap_or(row).split('|');
+        let row = row.trim_prefix('|');
+        let cells = row.trim_suffix('|').split('|');
         cells.map(|cell| self.inline(&cell.trim().replace('\0', "|"))).collect()
     }
 

@@ -5,7 +5,7 @@
 
 use crate::commands::cli::{ReportArgs, ReportKind};
 use crate::export::{ci, edn, trace};
-use crate::page::{self, Inputs};
+use crate::page::{self, PageInputs};
 use crate::terminal;
 use crate::terminal::progress::{Progress, busy};
 use crate::terminal::style::Style;
@@ -145,10 +145,10 @@ fn load(
     path: &Path,
     args: &ReportArgs,
     model: Option<&'static ExternalModel>,
-) -> Result<Inputs, Failure> {
+) -> Result<PageInputs, Failure> {
     let options = args.history.options();
     if !path.is_dir() {
-        return Inputs::judge_file(path, &options, model);
+        return PageInputs::judge_file(path, &options, model);
     }
 
     let folder = RunFolder::open(path).map_err(|e| Failure::usage(e.to_string()))?;
@@ -162,17 +162,17 @@ fn load(
 
     Ok(if has_verdict && !needs_judging {
         tracing::debug!("using the stored verdict of {}", path.display());
-        Inputs::load(&folder)
+        PageInputs::load(&folder)
     } else {
         tracing::debug!(?options, "judging {}", path.display());
-        Inputs::judge_run(&folder, &options, model)
+        PageInputs::judge_run(&folder, &options, model)
     })
 }
 
 /// Returns the text to write, and adds to `warnings` what the format cannot say. For GitHub, also appends the
 /// Markdown report to the job summary.
 fn render(
-    inputs: &Inputs,
+    inputs: &PageInputs,
     args: &ReportArgs,
     warnings: &mut Vec<String>,
 ) -> Result<String, Failure> {

@@ -3,7 +3,7 @@
 //! Slices on one track must not overlap, so every process has a track, and concurrent faults get separate tracks.
 
 use crate::drawing::describe;
-use crate::page::Clock;
+use crate::page::AxisClock;
 use crate::page::content::Page;
 use history::{History, Outcome, Process};
 use serde_json::{Value, json};
@@ -87,7 +87,7 @@ impl Trace {
     }
 }
 
-pub(crate) fn trace(page: &Page, history: &History, clock: Clock) -> String {
+pub(crate) fn trace(page: &Page, history: &History, clock: AxisClock) -> String {
     let mut trace = Trace::default();
     trace.violations(page);
     trace.faults(page);

@@ -8,12 +8,12 @@ const LEAST_NANOS_PER_OPERATION: u64 = 200;
 
 /// The axis of a history: microseconds since its start, or indexes of events if it has no usable times.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Clock {
+pub(crate) struct AxisClock {
     pub(crate) unit: Unit,
     origin: u64,
 }
 
-impl Clock {
+impl AxisClock {
     /// Chooses the axis for a history from a file. A run always has the default axis.
     pub(super) fn of_file(history: &History) -> Self {
         let operations = &history.operations;

@@ -3,7 +3,7 @@
 //! A report matters most when a run went wrong, so no file is required. If a file is missing or unreadable, the page
 //! says so and shows the rest.
 
-use super::clock::Clock;
+use super::clock::AxisClock;
 use crate::exhibits::{self, Sources};
 use crate::{failure_lines, next_steps};
 use faults::Receipt;
@@ -26,7 +26,7 @@ const NO_SUCH_FILE: &str = "there is no such file in the run folder";
 
 /// The contents of a run folder.
 #[derive(Debug, Default)]
-pub struct Inputs {
+pub struct PageInputs {
     pub(crate) run: String,
     /// `None` for a history from a file.
     pub(super) folder: Option<RunFolder>,
@@ -35,7 +35,7 @@ pub struct Inputs {
     pub(super) system: Option<String>,
     pub(super) verdict: Option<VerdictDocument>,
     pub(crate) history: Option<History>,
-    pub(crate) clock: Clock,
+    pub(crate) clock: AxisClock,
     /// The first counterexample as a history file.
     pub(crate) counterexample: Option<String>,
     pub(super) receipts: Vec<Receipt>,
@@ -46,7 +46,7 @@ pub struct Inputs {
     pub(crate) notes: Vec<String>,
 }
 
-impl Inputs {
+impl PageInputs {
     /// Returns the processes of each client. Empty if the run has not recorded them.
     pub(super) fn clients(&self) -> &[Vec<u64>] {
         let recorded = self.observations.iter().rev().find_map(|seen| match &seen.what {
@@ -115,8 +115,11 @@ impl Inputs {
         model: Option<&'static ExternalModel>,
     ) -> Result<Self, Failure> {
         let (history, verdict) = judge_history(path, options, model)?;
-        let inputs =
-            Self { run: verdict.run.clone(), clock: Clock::of_file(&history), ..Self::default() };
+        let inputs = Self {
+            run: verdict.run.clone(),
+            clock: AxisClock::of_file(&history),
+            ..Self::default()
+        };
         Ok(inputs.with_verdict(history, verdict))
     }
 

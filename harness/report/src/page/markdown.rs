@@ -1,6 +1,6 @@
 //! The first screen and the checks of a report as Markdown, for an issue or the summary of a CI job.
 
-use super::Inputs;
+use super::PageInputs;
 use super::content::{Page, ViolationPanel};
 use crate::exhibits;
 use crate::terminal::style::Style;
@@ -9,7 +9,7 @@ use records::values::text::printable;
 use verdict::Check;
 use verdict::explanation::{Origin, ShownChecks};
 
-pub(crate) fn markdown(inputs: &Inputs, page: &Page) -> String {
+pub(crate) fn markdown(inputs: &PageInputs, page: &Page) -> String {
     let mut blocks = first_screen(inputs, page);
     let checks = ShownChecks::new(&page.checks);
     let rows = checks.rows.iter().map(|check| {
@@ -32,7 +32,7 @@ pub(crate) fn markdown(inputs: &Inputs, page: &Page) -> String {
 }
 
 /// Returns the title and the evidence for the verdict, as blocks of Markdown.
-fn first_screen(inputs: &Inputs, page: &Page) -> Vec<String> {
+fn first_screen(inputs: &PageInputs, page: &Page) -> Vec<String> {
     let mut blocks = vec![format!("### {}", escape(&page.title))];
     if let Some(promise) = &page.promise {
         blocks.push(format!("**Broken promise:** {}", escape(promise)));

@@ -24,9 +24,9 @@ pub mod messages;
 mod tests;
 
 pub(crate) use build::page as build;
-pub(crate) use clock::Clock;
+pub(crate) use clock::AxisClock;
 pub(crate) use html::html;
-pub use load::Inputs;
+pub use load::PageInputs;
 pub(crate) use markdown::markdown;
 
 use records::RunFolder;
@@ -55,11 +55,11 @@ pub fn write(folder: &RunFolder) -> Result<(), ReportError> {
 /// Returns the contents of a run's report, before they are rendered.
 #[must_use]
 pub fn page(folder: &RunFolder) -> content::Page {
-    build(&Inputs::load(folder))
+    build(&PageInputs::load(folder))
 }
 
 /// Returns the page as HTML.
 pub fn render(folder: &RunFolder) -> String {
-    let inputs = Inputs::load(folder);
+    let inputs = PageInputs::load(folder);
     html(&inputs, &build(&inputs))
 }

@@ -56,7 +56,7 @@ fn logged_errors_are_listed_as_text() {
 
 #[test]
 fn exhibits_and_commands_are_text_in_the_page_and_in_markdown() {
-    let inputs = super::Inputs::load(&RunFolder::open(&testdata("invalid")).unwrap());
+    let inputs = super::PageInputs::load(&RunFolder::open(&testdata("invalid")).unwrap());
     let mut page = super::build(&inputs);
     let exhibits = serde_json::json!([{"lines": ["<q>```"]}, {"table": [["<q>"], ["<q>"]]}]);
     page.checks[0].details.exhibits = serde_json::from_value(exhibits).unwrap();

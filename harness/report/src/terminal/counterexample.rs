@@ -2,12 +2,12 @@
 //!
 //! What repeats the drawing, or only counts, is left to `--verbose`.
 
-use super::status::{count, thousands};
+use super::status::thousands;
 use super::style::Style;
 use super::timeline;
 use crate::drawing::{Drawing, Unit};
 use crate::{exchanges, exhibits, failure_lines};
-use records::values::text::{label, printable};
+use records::values::text::{counted, label, printable};
 use std::collections::BTreeSet;
 use verdict::explanation::{self, Origin};
 use verdict::{Check, CheckName, Explanation, Verdict, VerdictDocument};
@@ -121,7 +121,7 @@ fn exhibit_lines(document: &VerdictDocument, style: &Style) -> Vec<String> {
         for line in exhibits::text(&exhibit) {
             // The rest of a long line is indented further, so that it does not look like the next line.
             let wrapped = style.hanging("      ", &line);
-            lines.push(wrapped.strip_prefix("  ").unwrap_or(&wrapped).to_owned());
+            lines.push(wrapped.trim_prefix("  ").to_owned());
         }
         lines.push(String::new());
     }
@@ -162,10 +162,11 @@ fn caption(check: &Check, drawing: &Drawing, document: &VerdictDocument) -> Stri
     let violation = &check.violations[0];
     let keys =
         BTreeSet::from_iter(check.violations.iter().map(|violation| &violation.key)).len() as u64;
-    let others = if keys > 1 { format!(" ({} failed)", count(keys, "key")) } else { String::new() };
+    let others =
+        if keys > 1 { format!(" ({} failed)", counted(keys, "key")) } else { String::new() };
     let key =
         violation.key.as_ref().map_or(String::new(), |key| format!(", on key {}", label(key, 36)));
-    let total = count(document.totals().total(), drawing.noun);
+    let total = counted(document.totals().total(), drawing.noun);
     let axis = match drawing.unit {
         Unit::Time => "",
         Unit::Events => "; no clock was used",
@@ -185,7 +186,7 @@ fn others(check: &Check) -> Option<String> {
     let sums_up = !check.is(CheckName::Linearizable)
         && shown.blocked.is_empty()
         && !shown.operations.is_empty();
-    let number = count(check.violations.len() as u64, "violation");
+    let number = counted(check.violations.len() as u64, "violation");
     if sums_up && !others.is_empty() || !check.details.wrong_answers.is_empty() {
         return Some(format!("In all, {number}: {}.", printable(&check.message)));
     }

@@ -2,11 +2,10 @@
 //! verdicts.
 
 use super::program;
-use super::status::count;
 use super::style::Style;
 use super::summary::INDENT;
 use records::values::exit::Failure;
-use records::values::text::printable;
+use records::values::text::{counted, printable};
 use verdict::{Verdict, VerdictDocument, explanation};
 
 /// The result for one of several files.
@@ -22,7 +21,7 @@ pub enum FileResult {
 #[must_use]
 pub fn judged(name: &str, workload: &str, document: &VerdictDocument, style: &Style) -> String {
     let word = style.verdict(document.verdict);
-    let operations = count(document.totals().total(), "operation");
+    let operations = counted(document.totals().total(), "operation");
     let style = style.unbroken_in_pipes();
     let mut lines =
         vec![style.labelled(&word, &format!("{} · {workload} · {operations}", style.path(name)))];
@@ -71,7 +70,7 @@ pub fn totals(endings: &[FileResult], may_be_parts: bool, style: &Style) -> Stri
     let parts = kinds.into_iter().map(|(kind, word)| (of(kind), word));
     let parts: Vec<String> =
         parts.filter(|(number, _)| *number > 0).map(|(n, word)| format!("{n} {word}")).collect();
-    let files = count(endings.len() as u64, "file");
+    let files = counted(endings.len() as u64, "file");
     let mut text = format!("────────────\n{:>12} {files}: {}\n", "Summary", parts.join(", "));
     if of(FileResult::Judged(Verdict::Invalid)) > 0 {
         let proof = style.path(&program::in_command("harness check FILE"));

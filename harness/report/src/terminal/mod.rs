@@ -164,7 +164,7 @@ impl Terminal {
     pub fn summary(
         &self,
         document: &verdict::VerdictDocument,
-        context: &summary::Context,
+        context: &summary::SummaryContext,
         style: &Style,
     ) -> String {
         let above = if output::has_one_destination() {

@@ -5,6 +5,7 @@ use history::NodeId;
 use records::event::{Event, Phase, WorkProgress};
 use records::plan::{Omission, PlanRecord};
 use records::values::duration::short;
+use records::values::text::counted;
 use std::time::Duration;
 use verdict::checks::coverage::classes::{machine_warning, omitted_by_reason};
 
@@ -31,8 +32,8 @@ pub fn line(event: &Event, at: Duration) -> Option<String> {
             "Planning",
             format!(
                 "{workload} on {system} · {} · {} · seed {seed}",
-                count(u64::from(*nodes), "node"),
-                count(*clients as u64, "client")
+                counted(u64::from(*nodes), "node"),
+                counted(*clients as u64, "client")
             ),
         ),
         Event::SeededBug(bug) => {
@@ -48,7 +49,7 @@ pub fn line(event: &Event, at: Duration) -> Option<String> {
         Event::Omitted { fault, reason } => untimed("Omitting", format!("{fault}: {reason}")),
         Event::Started(_) => return None,
         Event::Deployed { nodes, links } => {
-            timed("Deploying", format!("{} · {}", names(nodes), count(*links as u64, "link")))
+            timed("Deploying", format!("{} · {}", names(nodes), counted(*links as u64, "link")))
         }
         Event::Elected { leader, term } => timed("Electing", leading(*leader, *term)),
         Event::Working { faults } if faults.is_empty() => {
@@ -117,7 +118,7 @@ pub(super) fn brief(event: &Event, at: Duration, faults: u64) -> Option<String> 
     let text = match event {
         Event::Progress(progress) if faults == 0 => pace(progress),
         Event::Progress(progress) => {
-            format!("{}   {} so far", pace(progress), count(faults, "fault"))
+            format!("{}   {} so far", pace(progress), counted(faults, "fault"))
         }
         Event::Deployed { .. }
         | Event::Elected { .. }
@@ -177,7 +178,7 @@ pub fn live(event: &Event, at: Duration) -> Option<String> {
 fn simulated_text(simulated: Duration, total: Duration, clusters: u64) -> String {
     let simulated = thousands(simulated.as_secs());
     let total = thousands(total.as_secs());
-    format!("{simulated} of {total} simulated seconds, {}", count(clusters, "cluster"))
+    format!("{simulated} of {total} simulated seconds, {}", counted(clusters, "cluster"))
 }
 
 pub(super) fn bar(done: Duration, total: Duration) -> String {
@@ -218,13 +219,6 @@ fn names(nodes: &[NodeId]) -> String {
 /// Returns the size of a history, such as `73,110 operations · 64 keys`. If the history has no
 /// keys, returns only the number of operations.
 pub fn history_size(operations: u64, keys: u64) -> String {
-    let operations = count(operations, "operation");
-    if keys == 0 { operations } else { format!("{operations} · {}", count(keys, "key")) }
-}
-
-/// Formats a number with its noun: `1 key`, `64 keys`, `73,110 operations`.
-#[must_use]
-pub fn count(number: u64, noun: &str) -> String {
-    let plural = if number == 1 { "" } else { "s" };
-    format!("{} {noun}{plural}", thousands(number))
+    let operations = counted(operations, "operation");
+    if keys == 0 { operations } else { format!("{operations} · {}", counted(keys, "key")) }
 }

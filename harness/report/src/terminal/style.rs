@@ -134,7 +134,7 @@ impl Style {
             "Fault" | "Warning" | "Stopping" => self.uncertain(word),
             _ => self.good(word),
         };
-        self.hanging(&format!("{word} "), rest.strip_prefix(' ').unwrap_or(rest))
+        self.hanging(&format!("{word} "), rest.trim_prefix(' '))
     }
 
     /// Returns a status line that is redrawn in place. It is truncated instead of wrapped.

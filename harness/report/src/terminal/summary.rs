@@ -5,14 +5,14 @@
 //! strength of the test. `--verbose` adds a row for every check, the table of models and all commands.
 
 use super::counterexample::{self, aligned_row};
-use super::status::{count, thousands};
+use super::status::thousands;
 use super::style::Style;
 use super::{levels, log, wrap};
 use crate::drawing::LONGEST_RUN_NANOS;
 use crate::next_steps;
 use records::values::duration::short;
 use records::values::exit::Failure;
-use records::values::text::{label, printable, shell_path};
+use records::values::text::{counted, label, printable, shell_path};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use verdict::explanation::{self, ShownChecks};
@@ -31,7 +31,7 @@ pub(crate) const INDENT: &str = "             ";
 
 /// What a summary shows in addition to the verdict document.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Context {
+pub struct SummaryContext {
     /// What was tested: the workload, followed by the seeded bug if there is one.
     pub workload: String,
     /// The path of the counterexample, as the user can type it.
@@ -46,14 +46,14 @@ pub struct Context {
     pub report_arguments: Option<String>,
 }
 
-/// Returns what a run tested, for [`Context::workload`].
+/// Returns what a run tested, for [`SummaryContext::workload`].
 pub fn subject(workload: &str, bug: Option<&str>) -> String {
     bug.map_or(workload.to_owned(), |bug| format!("{workload} · seeded bug {}", printable(bug)))
 }
 
 /// Renders the whole summary.
 #[must_use]
-pub fn render(document: &VerdictDocument, context: &Context, style: &Style) -> String {
+pub fn render(document: &VerdictDocument, context: &SummaryContext, style: &Style) -> String {
     render_with(document, context, style, log::is_verbose())
 }
 
@@ -61,7 +61,7 @@ pub fn render(document: &VerdictDocument, context: &Context, style: &Style) -> S
 pub(super) fn render_below(
     warnings: &[String],
     document: &VerdictDocument,
-    context: &Context,
+    context: &SummaryContext,
     style: &Style,
 ) -> String {
     render_without(warnings, document, context, style, log::is_verbose())
@@ -69,7 +69,7 @@ pub(super) fn render_below(
 
 pub(super) fn render_with(
     document: &VerdictDocument,
-    context: &Context,
+    context: &SummaryContext,
     style: &Style,
     is_verbose: bool,
 ) -> String {
@@ -80,7 +80,7 @@ pub(super) fn render_with(
 fn render_without(
     printed: &[String],
     document: &VerdictDocument,
-    context: &Context,
+    context: &SummaryContext,
     style: &Style,
     is_verbose: bool,
 ) -> String {
@@ -220,7 +220,7 @@ fn has_news(check: &Check) -> bool {
 /// Returns the verdict. If the beginning of a failure's story `has_scrolled` away, its headline follows.
 pub fn conclusion(
     document: &VerdictDocument,
-    context: &Context,
+    context: &SummaryContext,
     style: &Style,
     has_scrolled: bool,
 ) -> Vec<String> {
@@ -248,7 +248,11 @@ pub fn joined(mut lines: Vec<String>, style: &Style) -> String {
 }
 
 /// Renders the counterexample and the report path of a failed run, for a series with `--verbose`.
-pub fn first_failure(document: &VerdictDocument, context: &Context, style: &Style) -> String {
+pub fn first_failure(
+    document: &VerdictDocument,
+    context: &SummaryContext,
+    style: &Style,
+) -> String {
     let mut lines = counterexample::lines(document, log::is_verbose(), style);
     lines.extend(context.report.iter().map(|path| style.labelled("Report", &style.path(path))));
     joined(lines, style)
@@ -269,14 +273,14 @@ pub fn one_line(
         // An error may have left no record of the faults.
         0 if document.verdict == Verdict::Error => {}
         0 => parts.push("no fault was injected".to_owned()),
-        injected => parts.push(count(injected, "fault")),
+        injected => parts.push(counted(injected, "fault")),
     }
 
     let ids = Vec::from_iter(document.failures.iter().map(Finding::id));
     if !ids.is_empty() {
         parts.push(printable(&ids.join(", ")));
     } else if document.verdict == Verdict::Valid {
-        parts.push(count(document.totals().total(), "operation"));
+        parts.push(counted(document.totals().total(), "operation"));
         parts.extend(document.tested_classes());
     } else if let Some(check) = document.deciding_check() {
         parts.push(format!("{}: {}", check.title(), printable(check.headline())));
@@ -310,7 +314,7 @@ fn unwritable(error: serde_json::Error) -> Failure {
 
 /// Returns the verdict with what was tested. If the counts of outcomes do not fit on the line, they get a second line.
 /// An invalid verdict omits them instead.
-fn verdict_line(document: &VerdictDocument, context: &Context, style: &Style) -> String {
+fn verdict_line(document: &VerdictDocument, context: &SummaryContext, style: &Style) -> String {
     let total = document.totals();
     let mut parts = vec![context.workload.clone()];
     // A length that rounds to 0 ms, or that no run can have, is left out.
@@ -327,7 +331,7 @@ fn verdict_line(document: &VerdictDocument, context: &Context, style: &Style) ->
         return style.labelled(&style.verdict(document.verdict), &parts.join(" · "));
     }
 
-    parts.push(count(total.total(), "operation"));
+    parts.push(counted(total.total(), "operation"));
     let [ok, fail, info] = [total.ok, total.fail, total.info].map(thousands);
     let outcomes = format!("({ok} ok, {fail} failed, {info} unknown)");
     let line = style.labelled(&style.verdict(document.verdict), &parts.join(" · "));
@@ -359,12 +363,12 @@ fn undecided(document: &VerdictDocument, style: &Style) -> Vec<String> {
             .key
             .as_ref()
             .map_or("the history".to_owned(), |key| format!("key {}", label(key, 36)));
-        let seen = count(unknown.explored, "state");
+        let seen = counted(unknown.explored, "state");
         let text = format!("{name}: {}; {}; {seen} looked at", unknown.reason, unknown.reached);
         lines.push(style.labelled("Undecided:", &printable(&text)));
     }
     if all.len() > MAX_UNDECIDED {
-        let more = count((all.len() - MAX_UNDECIDED) as u64, "other key");
+        let more = counted((all.len() - MAX_UNDECIDED) as u64, "other key");
         lines.push(format!("{INDENT}and {more}"));
     }
     lines
@@ -381,7 +385,7 @@ fn warnings(checks: &ShownChecks, printed: &[String], style: &Style) -> Vec<Stri
 
 /// Returns the lines below the verdict: the strongest level that holds if the only check did not pass, the hints, and
 /// the signs of a defect that prove nothing (leads).
-fn hints(document: &VerdictDocument, context: &Context, style: &Style) -> Vec<String> {
+fn hints(document: &VerdictDocument, context: &SummaryContext, style: &Style) -> Vec<String> {
     let is_wanted = |check: &&Check| match document.verdict {
         // If there is a counterexample, hints on how to find more are only noise.
         Verdict::Invalid => check.verdict() == Verdict::Invalid && check.unknown.is_empty(),
@@ -425,7 +429,7 @@ fn level_that_holds(document: &VerdictDocument) -> Option<String> {
 /// Returns the report and the next command.
 fn next(
     document: &VerdictDocument,
-    context: &Context,
+    context: &SummaryContext,
     style: &Style,
     is_verbose: bool,
 ) -> Vec<String> {
@@ -463,7 +467,7 @@ fn next(
 }
 
 /// Replaces the placeholder in a hint's `harness check` with what was checked, so that the command can be pasted.
-fn completed(hint: &str, document: &VerdictDocument, context: &Context) -> String {
+fn completed(hint: &str, document: &VerdictDocument, context: &SummaryContext) -> String {
     let arguments = match (&context.report_arguments, context.replay.as_deref()) {
         (Some(arguments), _) => arguments.clone(),
         (None, Some(run)) => shell_path(run) + &model_flag(document),

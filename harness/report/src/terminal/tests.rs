@@ -246,8 +246,8 @@ fn violation_by_place() -> Violation {
     violation
 }
 
-fn context() -> summary::Context {
-    summary::Context {
+fn context() -> summary::SummaryContext {
+    summary::SummaryContext {
         workload: "register".to_owned(),
         counterexample: Some(
             "results/20261120-152419-register-5eed-a0b3-9d44/counterexample.jsonl".to_owned(),

@@ -9,7 +9,7 @@ use verdict::checks::crash_states;
 use verdict::samples::{judged, kill};
 
 fn told(document: &VerdictDocument) -> String {
-    summary::render(document, &summary::Context::default(), &Style::default())
+    summary::render(document, &summary::SummaryContext::default(), &Style::default())
 }
 
 #[test]
@@ -58,7 +58,8 @@ fn a_value_that_was_served_before_its_sync_is_told_and_drawn() {
         let records = [StateRecord::Trial { state, result }];
         let check = crash_states::judge(&records, true, &[kill(1, 12, 17)]).unwrap();
         let document = VerdictDocument::of("run", vec![check]);
-        let text = summary::render(&document, &summary::Context::default(), &Style::default());
+        let text =
+            summary::render(&document, &summary::SummaryContext::default(), &Style::default());
         Vec::from_iter(text.split_whitespace()).join(" ")
     };
 

@@ -4,9 +4,9 @@ use super::Jobs;
 use super::pool::{RunEnd, RunOrder, RunPool};
 use engine::Signals;
 use records::values::exit::Failure;
+use records::values::text::counted;
 use report::terminal::announce;
 use report::terminal::progress::{Progress, busy};
-use report::terminal::status::count;
 use std::io::IsTerminal;
 use std::time::Duration;
 
@@ -65,7 +65,7 @@ pub(crate) fn drive(
             return Ok(());
         }
 
-        let runs = count(pool.running() as u64, "run");
+        let runs = counted(pool.running() as u64, "run");
         if demand == Demand::Stop && pool.stop() {
             announce(is_quiet, "Stopping", &runs);
         }

@@ -5,7 +5,7 @@ use crate::exact;
 use clap::parser::ValueSource;
 use clap::{Args, CommandFactory};
 use history::shell_word;
-use plans::{Plan, Subject};
+use plans::{Plan, TestSubject};
 use records::values::exit::Failure;
 use records::values::secrets::arguments::{self, PREFIX, UPGRADE_PREFIX};
 use records::values::seed::Seed;
@@ -121,7 +121,7 @@ impl RunCommand {
     }
 
     /// Resolves the flags to a plan. Fails if this machine cannot execute the run. `known` keeps the system for the next call.
-    pub(crate) fn resolve(&self, known: &mut Subject) -> Result<Plan, Failure> {
+    pub(crate) fn resolve(&self, known: &mut TestSubject) -> Result<Plan, Failure> {
         let args = self.parse()?.completed()?;
         exact::check_tools(&args.exact)?;
         known.is_emulated = args.exact.is_on;

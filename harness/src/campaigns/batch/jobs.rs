@@ -3,7 +3,7 @@
 use super::throttle::Throttle;
 use plans::Plan;
 use recording::stall::{Stalls, WaitMeter};
-use report::terminal::status::count;
+use records::values::text::counted;
 use report::terminal::{Terminal, announce};
 use std::time::Instant;
 use verdict::judging;
@@ -55,7 +55,7 @@ impl Jobs {
         }
         let lost = meter.sample(&[], &Stalls::default()).lost;
         if throttle.measure(lost, sampled.elapsed(), running) {
-            let runs = count(throttle.limit() as u64, "run");
+            let runs = counted(throttle.limit() as u64, "run");
             let text = format!("to {runs} at a time, because nodes wait for the machine");
             announce(is_quiet || !Terminal::is_verbose(), "Slowing", &text);
         }

@@ -3,7 +3,7 @@
 use super::journal::NightJournal;
 use super::known::Scope;
 use super::record::RunRecord;
-use report::terminal::status::count;
+use records::values::text::counted;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use verdict::{Doubt, Subject};
@@ -28,7 +28,7 @@ impl OpenDoubt<'_> {
     /// Returns the label and the sentence that every format shows.
     pub(super) fn note(&self) -> (&'static str, String) {
         let Self { id, command, text, remedy, folders, .. } = self;
-        let runs = count(self.runs.len() as u64, "run");
+        let runs = counted(self.runs.len() as u64, "run");
         let mut sentence = format!("{text} · {id}, in {runs} of `{command}`");
         sentence.extend(folders.first().map(|folder| format!(", such as {folder}")));
         if !remedy.is_empty() {
@@ -107,7 +107,7 @@ pub(super) fn warnings(night: &NightJournal) -> Vec<String> {
 
     let steered = night.runs.iter().filter(|run| run.faults.is_some()).count();
     if steered > 0 {
-        let runs = count(steered as u64, "run");
+        let runs = counted(steered as u64, "run");
         warnings.push(format!("{runs} left out classes of faults, to look for further failures"));
     }
     warnings

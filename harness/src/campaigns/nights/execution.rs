@@ -7,18 +7,18 @@ use super::commit;
 use super::journal::{JournalLine, JournalWriter, NightHeader, NightJournal};
 use super::plan::{Combination, NightPlan, RunId};
 use super::runs::{NightRuns, StartedRun};
-use crate::args::{NightArgs, Shard};
+use crate::args::{NightArgs, NightShard};
 use crate::campaigns::batch::{Campaign, Jobs, RunEnd, RunOrder, Steering, drive};
 use crate::exact::TestedFiles;
 use engine::Signals;
-use plans::Subject;
+use plans::TestSubject;
 use records::moments::{merge_shared, usual_shared_file};
 use records::values::duration;
 use records::values::exit::Failure;
 use records::values::secrets::masked;
 use records::values::seed::Seed;
+use records::values::text::counted;
 use report::terminal::announce;
-use report::terminal::status::count;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -27,16 +27,16 @@ use verdict::Verdict;
 /// Executes a shard until it ends or a signal arrives.
 pub(crate) fn run(
     plan: NightPlan,
-    shard: Shard,
+    shard: NightShard,
     seed: Seed,
     args: &NightArgs,
     signals: &Signals,
 ) -> Result<NightJournal, Failure> {
     let quiet = args.output.quiet;
-    let total = plan.runs(Shard::SINGLE).len();
+    let total = plan.runs(NightShard::SINGLE).len();
     if total < shard.count {
         let message =
-            format!("the plan has {} for {} shards", count(total as u64, "run"), shard.count);
+            format!("the plan has {} for {} shards", counted(total as u64, "run"), shard.count);
         return Err(Failure::usage(message).hint("use fewer shards or more `seeds`"));
     }
 
@@ -44,7 +44,7 @@ pub(crate) fn run(
     announce(
         quiet,
         "Planning",
-        &format!("{} of `{}` · seed {seed}", count(waiting.len() as u64, "run"), plan.name),
+        &format!("{} of `{}` · seed {seed}", counted(waiting.len() as u64, "run"), plan.name),
     );
 
     let Preparation { impossible, steering, files } = prepare(&plan, seed)?;
@@ -82,7 +82,7 @@ pub(crate) fn run(
     if !signals.any() {
         writer.append(JournalLine::End)?;
     }
-    if shard == Shard::SINGLE {
+    if shard == NightShard::SINGLE {
         pass_moments(&folder, &args.results);
     }
     Ok(writer.journal)
@@ -109,7 +109,7 @@ fn prepare(plan: &NightPlan, seed: Seed) -> Result<Preparation, Failure> {
     let mut reasons = BTreeMap::new();
     let mut steering = BTreeMap::new();
     let mut files = TestedFiles::new();
-    let mut known = Subject::default();
+    let mut known = TestSubject::default();
     let mut shared_network = None;
 
     for (position, Combination { command, time, .. }) in plan.combinations.iter().enumerate() {
@@ -154,7 +154,7 @@ fn forecast(journal: &NightJournal, waiting: &[RunId], jobs: u16) -> String {
     });
     format!(
         "{}, {jobs} at a time, up to {} of work, in {}{}",
-        count(waiting.len() as u64, "run"),
+        counted(waiting.len() as u64, "run"),
         duration::text(work),
         journal.folder.display(),
         short.unwrap_or_default()

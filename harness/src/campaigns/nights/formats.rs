@@ -4,10 +4,9 @@ use super::groups::one_per_run;
 use super::record::RecordedFailure;
 use super::rows::{FailureRow, FailureStatus};
 use super::summary::{CombinationRuns, NightSummary, TREND_COLUMNS};
-use records::values::text::{printable, shell_path};
+use records::values::text::{counted, printable, shell_path};
 use report::junit::{self, TestCase};
 use report::page::markdown::{escape as escape_markdown, table};
-use report::terminal::status::count;
 use report::terminal::style::{Style, escaped};
 use verdict::Verdict;
 
@@ -123,7 +122,7 @@ fn case(
     CombinationRuns { command, runs }: &CombinationRuns<'_>,
 ) -> TestCase {
     let valid = runs.iter().filter(|run| run.verdict == Verdict::Valid).count();
-    let mut case = TestCase::new(command, Verdict::Valid, &count(valid as u64, "valid run"));
+    let mut case = TestCase::new(command, Verdict::Valid, &counted(valid as u64, "valid run"));
 
     for row in &summary.failures {
         let occurrences = row.group.latest().iter();

@@ -6,9 +6,8 @@ use super::record::{RecordedFailure, RunRecord};
 use super::rows::FailureRow;
 use super::summary::{NightSummary, TREND_COLUMNS};
 use maud::{Html, html};
-use records::values::text::printable;
+use records::values::text::{counted, printable};
 use report::page::markup::{badge, document, paragraphs, sign, table};
-use report::terminal::status::count;
 use report::terminal::style::escaped;
 use verdict::Verdict;
 
@@ -191,7 +190,7 @@ fn seeds(journal: &NightJournal, runs: &[&RunRecord]) -> Html {
     };
     html! {
         details open[journal.is_series] {
-            summary { (count(runs.len() as u64, "run")) }
+            summary { (counted(runs.len() as u64, "run")) }
             @for run in runs { (link(journal, run, &label(run))) " " }
         }
     }

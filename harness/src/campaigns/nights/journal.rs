@@ -5,7 +5,7 @@
 
 use super::plan::{NightPlan, subject};
 use super::record::RunRecord;
-use crate::args::Shard;
+use crate::args::NightShard;
 use crate::campaigns::batch::RunCommand;
 use crate::campaigns::migrate;
 use faults::disk::Confined;
@@ -39,7 +39,7 @@ pub(crate) struct NightHeader {
     /// The start in UTC, as `2026-01-31T02:17:00.000Z`.
     pub(crate) started: String,
     pub(crate) seed: Seed,
-    pub(crate) shard: Shard,
+    pub(crate) shard: NightShard,
     /// The commit of the working directory, if it is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) commit: Option<String>,
@@ -73,7 +73,7 @@ impl NightHeader {
             night: FORMAT,
             started: format!("{:.3}", jiff::Timestamp::now()),
             seed,
-            shard: Shard::SINGLE,
+            shard: NightShard::SINGLE,
             commit: None,
             files: String::new(),
             plan: plan.without_secrets(),
@@ -95,8 +95,10 @@ impl NightHeader {
     fn folder_name(&self) -> String {
         let time = self.stamp();
         let name = match self.shard {
-            Shard::SINGLE => format!("{time}-{}", self.plan.name),
-            Shard { number, count } => format!("{time}-{}-{number}-of-{count}", self.plan.name),
+            NightShard::SINGLE => format!("{time}-{}", self.plan.name),
+            NightShard { number, count } => {
+                format!("{time}-{}-{number}-of-{count}", self.plan.name)
+            }
         };
         name.replace(|c: char| !c.is_ascii_alphanumeric(), "-")
     }
@@ -177,7 +179,7 @@ impl NightJournal {
 
     /// Returns whether advice about `[[known]]` is sound. A series has no plan, and a shard lacks the other shards' runs.
     pub(super) fn can_advise(&self) -> bool {
-        !self.is_series && self.header.shard == Shard::SINGLE
+        !self.is_series && self.header.shard == NightShard::SINGLE
     }
 
     /// Adds the causes that have been measured in the runs of this night to `all`. Of equal causes, the latest is kept.

@@ -9,7 +9,7 @@ use super::journal::{
 };
 use super::plan::{RunId, short_hash};
 use super::record::RunRecord;
-use crate::args::Shard;
+use crate::args::NightShard;
 use faults::disk::Confined;
 use records::values::exit::Failure;
 use report::terminal::announce;
@@ -31,7 +31,7 @@ pub(crate) fn merge(
     // A whole night that was killed has only its journal, and lacks its pages.
     if let [path] = paths
         && let Ok(night) = NightJournal::read(path)
-        && night.header.shard == Shard::SINGLE
+        && night.header.shard == NightShard::SINGLE
     {
         return Ok(night);
     }
@@ -85,7 +85,7 @@ fn counted_attempt(attempts: &[NightJournal], number: usize) -> Option<&NightJou
 
 fn merged_header(attempts: &[NightJournal], counted: &[&NightJournal]) -> NightHeader {
     let tested = &counted[0].header;
-    let mut header = NightHeader { shard: Shard::SINGLE, ..tested.clone() };
+    let mut header = NightHeader { shard: NightShard::SINGLE, ..tested.clone() };
     header.started.clone_from(&attempts[0].header.started);
     header.attempts = attempts.iter().map(|attempt| attempt.header.started.clone()).collect();
 
@@ -186,7 +186,7 @@ fn append_run(
     let source = attempt.run_folder(run);
     if record.folder.is_empty() || !source.root().is_dir() {
         record.folder.clear();
-    } else if attempt.header.shard != Shard::SINGLE {
+    } else if attempt.header.shard != NightShard::SINGLE {
         // Runs of two attempts may have started in the same second with the same seed.
         let attempt_id = short_hash(&attempt.header.started);
         record.folder += &format!("-shard-{}-{attempt_id}", attempt.header.shard.number);
@@ -222,7 +222,7 @@ fn read_attempts(
             }
         };
 
-        if attempt.header.shard == Shard::SINGLE {
+        if attempt.header.shard == NightShard::SINGLE {
             // The earlier nights in `results` are expected. Ignoring any other night could hide its failures.
             if fs::canonicalize(results).is_ok_and(|results| folder.starts_with(results)) {
                 continue;

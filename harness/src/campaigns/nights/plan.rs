@@ -1,7 +1,7 @@
 //! The runs of a night, and which shard executes each.
 
 use super::entry::{self, KnownEntries};
-use crate::args::Shard;
+use crate::args::NightShard;
 use crate::campaigns::batch::RunCommand;
 use records::values::duration::as_text;
 use records::values::exit::Failure;
@@ -93,7 +93,7 @@ impl NightPlan {
     }
 
     /// Returns the runs of a shard in order. Each run goes to the shard that has the least work so far.
-    pub(crate) fn runs(&self, shard: Shard) -> Vec<RunId> {
+    pub(crate) fn runs(&self, shard: NightShard) -> Vec<RunId> {
         let mut runs = Vec::new();
         for (combination, planned) in self.combinations.iter().enumerate() {
             runs.extend((0..planned.seeds).map(|repetition| RunId { repetition, combination }));

@@ -9,7 +9,7 @@ use crate::args::RunArgs;
 use crate::campaigns::batch::RunCommand;
 use clap::{Args, Command};
 use faults::registry;
-use plans::Subject;
+use plans::TestSubject;
 use records::values::duration;
 use records::values::exit::Failure;
 use records::values::settings_file::{line_of, read_settings, toml_error};
@@ -106,7 +106,9 @@ fn check_classes(plan: &NightPlan) -> Result<(), Failure> {
                 return Err(failure.within(&format!("the known failure `{}`", entry.id)));
             };
             // The night itself says why a combination cannot run.
-            let Ok(run) = combination.command.resolve(&mut Subject::default()) else { continue };
+            let Ok(run) = combination.command.resolve(&mut TestSubject::default()) else {
+                continue;
+            };
             let of_system = run.system().own_classes().sync_scope(registry::in_scope);
             classes.extend(of_system.iter().map(|class| class.name()));
         }

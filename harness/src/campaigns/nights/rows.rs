@@ -11,7 +11,7 @@ use super::known::objection;
 use super::record::RunRecord;
 use super::{proposal, shared};
 use crate::campaigns::batch::{FailureRate, undecided_note};
-use report::terminal::status::count;
+use records::values::text::counted;
 use serde::Serialize;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -321,7 +321,7 @@ impl<'a> FailureRow<'a> {
             let mut text = format!("{} of {}", self.runs.len(), self.tonight().runs.len());
             if self.earlier_nights > 0 {
                 text +=
-                    &format!("; seen in {}", count(self.earlier_nights as u64, "earlier night"));
+                    &format!("; seen in {}", counted(self.earlier_nights as u64, "earlier night"));
             }
             return text;
         }
@@ -332,7 +332,7 @@ impl<'a> FailureRow<'a> {
                 "last seen in {last}; no later run counts, because none had the flags of a run that failed"
             );
         }
-        let passes = count(passed(since) as u64, "run");
+        let passes = counted(passed(since) as u64, "run");
         let text = format!("last seen in {last}; since then, {passes} tested for it and passed");
         if self.episode.gone.is_some() { text } else { text + ", which may be luck" }
     }

@@ -7,10 +7,9 @@ use super::plan::{Combination, NightPlan};
 use super::rows::rows;
 use super::summary::NightSummary;
 use crate::campaigns::batch::RunCommand;
-use records::values::text::{printable, shell_path};
+use records::values::text::{counted, printable, shell_path};
 use records::write_text;
 use report::terminal;
-use report::terminal::status::count;
 use report::terminal::style::{Style, escaped};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -101,7 +100,7 @@ pub(super) fn screen(summary: &NightSummary<'_>, style: &Style) -> Vec<String> {
 
     let mut lines = vec![style.plain("────────────")];
     for row in failures {
-        let rate = format!("{} of {}", row.runs.len(), count(summary.totals.runs(), "run"));
+        let rate = format!("{} of {}", row.runs.len(), counted(summary.totals.runs(), "run"));
         let title = printable(&format!("{} · {}", row.id, row.title));
         lines.push(style.labelled(&style.ruling(row.verdict, &format!("{rate:>12}")), &title));
         for (label, text) in details(row) {

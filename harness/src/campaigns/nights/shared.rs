@@ -5,7 +5,7 @@
 use super::counts::{has_passed, sought};
 use super::groups::{FailureGroup, Occurrence, one_per_run};
 use super::plan::subject;
-use report::terminal::status::count;
+use records::values::text::counted;
 use std::collections::BTreeSet;
 
 /// Names the faults that came before the failure in all runs of its latest night, and counts the passes without them.
@@ -35,7 +35,7 @@ pub(super) fn faults(group: &FailureGroup<'_>) -> String {
     let mut passes = Vec::new();
     for class in &shared {
         let runs = passes_without(class, group);
-        passes.extend((runs > 0).then(|| format!("{} without {class}", count(runs, "run"))));
+        passes.extend((runs > 0).then(|| format!("{} without {class}", counted(runs, "run"))));
     }
 
     let mut text = format!("{each}after {}", Vec::from_iter(shared).join(", "));

@@ -7,10 +7,9 @@ use super::plan::RunId;
 use super::record::RunRecord;
 use super::rows::{FailureRow, FailureStatus, rows};
 use super::{commit, known};
-use crate::args::Shard;
+use crate::args::NightShard;
 use history::shell_word;
-use records::values::text::shell_path;
-use report::terminal::status::count;
+use records::values::text::{counted, shell_path};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use verdict::Verdict;
@@ -162,8 +161,8 @@ impl<'a> NightSummary<'a> {
         Self {
             format: FORMAT,
             name: match shard {
-                Shard::SINGLE => plan.name.clone(),
-                Shard { number, count } => format!("{}, shard {number}/{count}", plan.name),
+                NightShard::SINGLE => plan.name.clone(),
+                NightShard { number, count } => format!("{}, shard {number}/{count}", plan.name),
             },
             verdict,
             totals,
@@ -198,7 +197,7 @@ impl<'a> NightSummary<'a> {
     pub(super) fn notes(&self) -> impl Iterator<Item = (&'static str, String)> {
         let gaps = self.gaps.iter().map(|gap| ("Not tested", gap.clone()));
         let missed = self.missed_bugs.iter().map(|bug| ("Not found", bug.clone()));
-        let nights = count(self.earlier.len() as u64 + 1, "night");
+        let nights = counted(self.earlier.len() as u64 + 1, "night");
         // The runs that did not take place might have had the failure.
         let is_complete = self.journal.can_advise() && self.gaps.is_empty();
         let unseen = self.unseen_known.iter().filter(move |_| is_complete).map(move |id| {
@@ -242,7 +241,7 @@ impl<'a> NightSummary<'a> {
     pub(super) fn headline(&self) -> String {
         let (violations, _) = self.split_failures();
         let with = |status| violations.iter().filter(|row| row.status == status).count();
-        let failures = count(violations.len() as u64, "distinct failure");
+        let failures = counted(violations.len() as u64, "distinct failure");
         let finding = match violations {
             [] => "No violation was found".to_owned(),
             _ => format!("Only known failures were found ({})", violations.len()),
@@ -291,7 +290,7 @@ impl<'a> NightSummary<'a> {
         let commit =
             self.totals.commit.map(|commit| format!(" · commit {}", commit::short(commit)));
         let faults = self.injected_faults().map(|faults| format!(" · {faults}"));
-        count(self.totals.runs(), "run") + &parts.chain(faults).chain(commit).collect::<String>()
+        counted(self.totals.runs(), "run") + &parts.chain(faults).chain(commit).collect::<String>()
     }
 
     /// Counts the faults of all runs. Returns `None` if none is known, but an error may have left no record of them.
@@ -299,7 +298,7 @@ impl<'a> NightSummary<'a> {
         match self.journal.runs.iter().map(|run| run.injected_faults).sum::<u64>() {
             0 if self.totals.error > 0 => None,
             0 => Some("no fault was injected".to_owned()),
-            injected => Some(count(injected, "fault")),
+            injected => Some(counted(injected, "fault")),
         }
     }
 
@@ -362,7 +361,7 @@ fn untested_parts(
     let first_runs = planned.iter().filter(|run| run.repetition == 0);
     let untested = first_runs.filter(|run| combinations[run.combination].runs.is_empty()).count();
     if untested > 0 {
-        gaps.push(format!("{} of the plan had no run", count(untested as u64, "combination")));
+        gaps.push(format!("{} of the plan had no run", counted(untested as u64, "combination")));
     }
     gaps
 }
@@ -388,7 +387,7 @@ fn missed_bugs(journal: &NightJournal) -> Vec<String> {
             0 => "it was never seen to change what a node did".to_owned(),
             number => format!("it changed what a node did in {number}"),
         };
-        format!("the seeded bug {bug}, in {}; {effect}", count(runs.len() as u64, "run"))
+        format!("the seeded bug {bug}, in {}; {effect}", counted(runs.len() as u64, "run"))
     };
     by_bug.into_iter().map(sentence).collect()
 }

@@ -2,7 +2,7 @@
 
 use crate::args::RunArgs;
 use crate::exact;
-use plans::{Plan, Subject};
+use plans::{Plan, TestSubject};
 use records::deployment::DeploymentRecord;
 use records::record::read_json;
 use records::values::exit::Failure;
@@ -26,7 +26,7 @@ pub(crate) fn first_plan(args: &RunArgs) -> Result<Plan, Failure> {
     }
     let seed = given_or_drawn_seed(args.request.seed)?;
     let _connecting = args.request.hosts.as_ref().map(|hosts| connecting(args, hosts));
-    let subject = Subject { is_emulated: args.exact.is_on, ..Subject::default() };
+    let subject = TestSubject { is_emulated: args.exact.is_on, ..TestSubject::default() };
     Plan::resolve_for(&args.request, seed, subject)
 }
 

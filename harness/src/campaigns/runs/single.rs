@@ -3,15 +3,16 @@
 use crate::args::RunArgs;
 use crate::campaigns::batch::failed_code;
 use crate::exact;
-use engine::attempts::{self, Attempt};
+use engine::attempts::{self, RunAttempt};
 use engine::{RunResult, Signals};
 use plans::{Plan, Request};
 use records::RunFolder;
 use records::event::{Event, Sink};
 use records::plan::ClaimPlan;
 use records::values::exit::{Exit, Failure};
+use records::values::text::counted;
 use report::terminal::style::Style;
-use report::terminal::{self, Terminal, status, summary};
+use report::terminal::{self, Terminal, summary};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +25,7 @@ pub(crate) fn run_single(args: &RunArgs, plan: &Plan, signals: &Signals) -> Resu
     announce(plan, &screen, is_series);
     announce_settings(plan, &args.request, args.output.quiet);
 
-    let Attempt { plan, folder, ended } = execute_attempts(args, plan, &screen, signals)?;
+    let RunAttempt { plan, folder, ended } = execute_attempts(args, plan, &screen, signals)?;
     exact::show_comparison(&folder, args.output.quiet);
     let finished = ended.inspect_err(|failure| {
         let judged = judging::read_verdict(&folder).filter(|document| !document.provisional);
@@ -46,9 +47,9 @@ pub(crate) fn run_single(args: &RunArgs, plan: &Plan, signals: &Signals) -> Resu
 }
 
 /// Returns what the summary of a run shows beside the verdict: its subject, its files and its seed.
-pub(super) fn context(plan: &Plan, folder: &RunFolder) -> summary::Context {
+pub(super) fn context(plan: &Plan, folder: &RunFolder) -> summary::SummaryContext {
     let if_written = |path: &Path| path.is_file().then(|| path.display().to_string());
-    summary::Context {
+    summary::SummaryContext {
         workload: summary::subject(&plan.workload, plan.bug.as_deref()),
         counterexample: if_written(&folder.counterexample()),
         report: if_written(&folder.report()),
@@ -65,15 +66,15 @@ fn execute_attempts(
     plan: &Plan,
     screen: &Arc<Terminal>,
     signals: &Signals,
-) -> Result<Attempt, Failure> {
+) -> Result<RunAttempt, Failure> {
     let mut first = plan.clone();
-    let mut options = engine::Options {
+    let mut options = engine::RunOptions {
         fail_fast: args.fail_fast,
         prove: args.prove,
         capture: args.capture,
         moments: args.moments_file(),
         work_limit: args.work_limit(),
-        ..engine::Options::default()
+        ..engine::RunOptions::default()
     };
     match &args.replay {
         // The emulator plays only the plan as it stands.
@@ -98,7 +99,7 @@ fn execute_attempts(
             show_failed(args, &judging::error_document("", failure));
         })?;
         let ended = execute_one(args, &plan, &folder, &options, screen, signals);
-        Ok(Attempt { plan, folder, ended })
+        Ok(RunAttempt { plan, folder, ended })
     })
 }
 
@@ -117,7 +118,7 @@ fn execute_one(
     args: &RunArgs,
     plan: &Plan,
     folder: &RunFolder,
-    options: &engine::Options,
+    options: &engine::RunOptions,
     screen: &Arc<Terminal>,
     signals: &Signals,
 ) -> Result<RunResult, Failure> {
@@ -168,7 +169,7 @@ pub(super) fn announce(plan: &Plan, screen: &Terminal, is_series: bool) {
     let mut system = plan.system().name().to_owned();
     for (number, noun) in [(plan.shards, "shard"), (plan.relays, "relay")] {
         if let Some(number) = number {
-            system += &format!(" · {}", status::count(number.into(), noun));
+            system += &format!(" · {}", counted(number.into(), noun));
         }
     }
     let planned = Event::Planned {

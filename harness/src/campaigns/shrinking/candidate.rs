@@ -5,7 +5,7 @@ use crate::campaigns::batch::RunCommand;
 use faults::{Entry, LoadChange, LoadMix, PartitionShape, Target, Trigger, class_name};
 use plans::{Plan, schedule_text, scripts_text};
 use records::values::duration;
-use report::terminal::status::count;
+use records::values::text::counted;
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -333,7 +333,7 @@ impl Candidate {
             work,
             (self.nodes.into(), "node"),
         ];
-        parts.map(|(number, noun)| count(number as u64, noun)).join(", ")
+        parts.map(|(number, noun)| counted(number as u64, noun)).join(", ")
     }
 
     pub(super) fn described(self, change: impl Into<String>) -> Variant {
@@ -467,7 +467,7 @@ impl Candidate {
         let relays = self.fixed.value("relays").and_then(|relays| relays.parse::<u16>().ok());
         let least = relays.map_or(1, |relays| relays + 2);
         let sizes = [1, 3, 5].into_iter().filter(|nodes| (least..self.nodes).contains(nodes));
-        let change = |nodes: u16| format!("with {}", count(nodes.into(), "node"));
+        let change = |nodes: u16| format!("with {}", counted(nodes.into(), "node"));
         sizes.map(|nodes| Self { nodes, ..self.clone() }.described(change(nodes))).collect()
     }
 }

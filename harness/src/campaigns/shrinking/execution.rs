@@ -7,7 +7,7 @@ use crate::args::ShrinkArgs;
 use crate::campaigns::batch::{Jobs, RunOrder, drive, trials};
 use engine::Signals;
 use faults::disk::Confined;
-use plans::Subject;
+use plans::TestSubject;
 use records::values::duration;
 use records::values::exit::{Exit, Failure};
 use records::{RunFolder, causes, list_runs, write_unmasked};
@@ -105,7 +105,7 @@ pub(super) struct RealTrials<'a> {
     /// The names of the examples of all confirmations.
     examples: Vec<String>,
     measured: MeasuredRun,
-    known: Subject,
+    known: TestSubject,
     /// A hash of the tested files.
     code: String,
 }
@@ -140,7 +140,7 @@ impl<'a> RealTrials<'a> {
             has_failed_without_faults: false,
             examples: Vec::new(),
             measured: MeasuredRun::default(),
-            known: Subject::default(),
+            known: TestSubject::default(),
             code,
         })
     }

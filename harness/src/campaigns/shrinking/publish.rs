@@ -9,10 +9,9 @@ use plans::Plan;
 use records::causes::{self, MeasuredCause};
 use records::values::duration;
 use records::values::exit::{Exit, Failure};
-use records::values::text::printable;
+use records::values::text::{counted, printable};
 use records::{RunFolder, point_latest, write_text, write_unmasked};
 use report::page::markdown::escape;
-use report::terminal::status::count;
 use report::terminal::style::Style;
 use report::{page, terminal};
 use std::path::{Path, PathBuf};
@@ -69,7 +68,7 @@ pub(super) fn without_faults(shrunk: &Shrunk) -> Option<String> {
     if *failures == 0 || is_cause {
         return None;
     }
-    let runs = count(*runs as u64, "run");
+    let runs = counted(*runs as u64, "run");
     Some(format!("The failure needs no fault: it showed in {failures} of {runs} without faults"))
 }
 
@@ -118,7 +117,7 @@ pub(super) fn publish(
     let candidate = &offered.candidate;
     let path = &run.schedule;
     let here = std::env::current_dir().unwrap_or_default();
-    let shown = path.strip_prefix(here).unwrap_or(path);
+    let shown = path.trim_prefix(here);
     let command = candidate.command(shown).to_string();
     let result = result(offered, shown, ending)?;
 

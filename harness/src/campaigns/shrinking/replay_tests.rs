@@ -9,7 +9,7 @@ use crate::campaigns::batch::RunCommand;
 use crate::campaigns::runs::first_plan;
 use faults::samples::FakeEnvironment;
 use faults::{MomentLog, Nemesis, Random, Receipt};
-use plans::{Plan, Subject};
+use plans::{Plan, TestSubject};
 use records::values::exit::Failure;
 use records::{Observation, RunFolder, moments, write_text};
 use serde_json::{Value, json};
@@ -135,7 +135,7 @@ fn cuts(plan: &Plan, mut receipts: Vec<Receipt>) -> Vec<Candidate> {
 /// Plays the run of a seed, its replay and its cuts.
 fn play_twice_and_cut(seed: usize) {
     let folder = tempfile::tempdir().unwrap();
-    let mut subject = Subject::default();
+    let mut subject = TestSubject::default();
     let plan = command(seed, folder.path()).resolve(&mut subject).unwrap();
     let logs = seed % 8 < 3;
     let played = play(&plan, logs);

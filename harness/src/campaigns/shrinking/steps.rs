@@ -5,7 +5,7 @@ use super::candidate::Candidate;
 use faults::{Entry, Heal, Partition, PartitionShape, PeerScope, Target, Trigger};
 use plans::{ClientCounts, Plan};
 use records::values::duration::text;
-use report::terminal::status::count;
+use records::values::text::counted;
 use verdict::failures::Finding;
 use verdict::{VerdictDocument, explanation};
 
@@ -101,7 +101,7 @@ fn cluster(candidate: &Candidate, plan: &Plan) -> String {
     let with = if settings.is_empty() { "" } else { ", with " };
     format!(
         "Start {} of {}{with}{}.",
-        count(candidate.nodes.into(), "node"),
+        counted(candidate.nodes.into(), "node"),
         plan.system().name(),
         settings.join(", ")
     )
@@ -122,8 +122,8 @@ fn settings(candidate: &Candidate, plan: &Plan) -> Vec<String> {
         settings.push(format!("the arguments {}", plan.without_secrets().arguments.join(" ")));
     }
 
-    settings.extend(plan.shards.map(|shards| count(shards.into(), "shard")));
-    settings.extend(plan.relays.map(|relays| count(relays.into(), "relay")));
+    settings.extend(plan.shards.map(|shards| counted(shards.into(), "shard")));
+    settings.extend(plan.relays.map(|relays| counted(relays.into(), "relay")));
     settings.extend(flag("bug", "the seeded bug {}"));
     settings.extend(flag("isolation", "isolation level {}"));
 
@@ -164,9 +164,9 @@ fn clients(candidate: &Candidate, plan: &Plan) -> String {
     format!(
         "Let {} send {} operations a second in all ({workload}: {functions}), on {} at a time, with a timeout of {}. Keep {} \
          of them on fixed nodes; the others use any node that serves them.",
-        count(candidate.clients as u64, "client"),
+        counted(candidate.clients as u64, "client"),
         candidate.rate,
-        count(candidate.keys as u64, "key"),
+        counted(candidate.keys as u64, "key"),
         text(plan.attempt),
         counts.pinned_readers + counts.pinned,
     )
@@ -306,9 +306,9 @@ fn target(entry: &Entry, nodes: usize) -> String {
         (_, Target::Node(node)) => node.to_string(),
         (_, Target::All) => "all nodes".to_owned(),
         (_, Target::Leader | Target::LeaderMinority) if size == 1 => "the leader".to_owned(),
-        (_, Target::LeaderMinority) => format!("the leader with {}", count(size - 1, "follower")),
-        (_, Target::Follower | Target::Followers) => count(size, "follower"),
-        _ => count(size, "random node"),
+        (_, Target::LeaderMinority) => format!("the leader with {}", counted(size - 1, "follower")),
+        (_, Target::Follower | Target::Followers) => counted(size, "follower"),
+        _ => counted(size, "random node"),
     }
 }
 

@@ -3,7 +3,7 @@
 use super::candidate::{Candidate, Variant};
 use records::values::duration;
 use records::values::exit::Failure;
-use report::terminal::status::count;
+use records::values::text::counted;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use verdict::VerdictDocument;
@@ -102,7 +102,7 @@ impl Trial {
 
     /// Says how the runs have ended so far.
     pub(super) fn outcome(&self) -> String {
-        let rate = format!("failed in {} of {}", self.hits, count(self.runs() as u64, "run"));
+        let rate = format!("failed in {} of {}", self.hits, counted(self.runs() as u64, "run"));
         match self.cut_short {
             0 => rate,
             runs => format!("{rate}; {} ended {runs} more", self.describe_others()),

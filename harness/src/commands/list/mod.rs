@@ -5,10 +5,11 @@ mod groups;
 use crate::args::{ListArgs, ListTopic};
 use faults::Fault;
 use records::values::exit::{Exit, Failure};
+use records::values::text::counted;
 use records::{RunFolder, list_runs};
 use report::commands::pager;
 use report::terminal::style::Style;
-use report::terminal::{self, listing, status};
+use report::terminal::{self, listing};
 use std::io::IsTerminal;
 use std::path::Path;
 use verdict::judging::read_verdict;
@@ -103,7 +104,7 @@ fn about(run: &RunFolder) -> String {
         None => "no verdict".to_owned(),
         Some(document) if document.provisional => "not finished".to_owned(),
         Some(document) => {
-            let operations = status::count(document.totals().total(), "operation");
+            let operations = counted(document.totals().total(), "operation");
             format!("{:<7}  {operations}", document.verdict.to_string())
         }
     }

@@ -48,11 +48,11 @@ fn run() -> std::io::Result<()> {
 
 fn execute_job(Job { mut plan, setup, .. }: Job, channel: &Channel) -> Result<Exit, Failure> {
     plan.check()?;
-    let options = engine::Options {
+    let options = engine::RunOptions {
         fail_fast: setup.options.fail_fast,
         prove: setup.options.prove,
         capture: setup.options.capture,
-        ..engine::Options::default()
+        ..engine::RunOptions::default()
     };
     let folder = RunFolder::at(Path::new(channel::RUN));
     let signals = Signals::listen()?;

@@ -147,7 +147,7 @@ impl CodeCopy {
 }
 
 fn relative(path: &Path) -> &Path {
-    path.strip_prefix("/").unwrap_or(path)
+    path.trim_prefix("/")
 }
 
 fn write_entry(place: &Confined, entry: &Entry) -> io::Result<()> {

@@ -2,7 +2,7 @@
 
 use super::files::Inputs;
 use super::resolved::refusal;
-use super::{Mount, MountSource, Project, ProtectedMount, Service};
+use super::{ComposeMount, ComposeService, MountSource, Project, ProtectedMount};
 use records::values::exit::Failure;
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::FileTypeExt;
@@ -69,13 +69,13 @@ fn data_refusal(project: &Project, name: &str, mut sentences: Vec<String>) -> Fa
 /// Returns the files and folders of the machine that the service `name` mounts writable, without sockets and disks.
 fn writable_binds(
     name: &str,
-    service: &Service,
+    service: &ComposeService,
     inputs: &Inputs,
     is_legacy: bool,
 ) -> Vec<ProtectedMount> {
     let writable = binds(service)
         .filter(|(path, mount)| !mount.is_read_only && socket_or_disk(path).is_none());
-    Vec::from_iter(writable.map(|(path, Mount { target, label, .. })| {
+    Vec::from_iter(writable.map(|(path, ComposeMount { target, label, .. })| {
         // Compose 1 replaces a mount only by one whose target is spelled alike.
         let end = if is_legacy && inputs.has_final_slash(name, target) { "/" } else { "" };
         let target = format!("{target}{end}");
@@ -84,7 +84,7 @@ fn writable_binds(
 }
 
 /// Returns the bind mounts of a service, each with its path on the machine.
-fn binds(service: &Service) -> impl Iterator<Item = (&PathBuf, &Mount)> {
+fn binds(service: &ComposeService) -> impl Iterator<Item = (&PathBuf, &ComposeMount)> {
     service.mounts.iter().filter_map(|mount| match &mount.source {
         MountSource::Bind(path) => Some((path, mount)),
         _ => None,
@@ -112,7 +112,7 @@ fn socket_or_disk(path: &Path) -> Option<String> {
 pub(super) struct Storage<'a> {
     project: &'a Project,
     /// Each mount with its service. `None` is a data folder in the container's own file system.
-    mounts: Vec<(&'a str, Option<&'a Mount>)>,
+    mounts: Vec<(&'a str, Option<&'a ComposeMount>)>,
 }
 
 impl<'a> Storage<'a> {
@@ -126,7 +126,7 @@ impl<'a> Storage<'a> {
             let service = &project.services[&node.service];
             match folders.get(name) {
                 Some(folder) => {
-                    let is_below = |mount: &&Mount| {
+                    let is_below = |mount: &&ComposeMount| {
                         mount.target != *folder && Path::new(&mount.target).starts_with(folder)
                     };
                     let below =
@@ -188,7 +188,7 @@ impl<'a> Storage<'a> {
 
     /// Returns the mounts that may hold data, each with its service: those of the nodes and of their dependencies, and
     /// every named volume.
-    fn data_mounts(&self) -> Vec<(&'a str, &'a Mount)> {
+    fn data_mounts(&self) -> Vec<(&'a str, &'a ComposeMount)> {
         let of_nodes =
             self.mounts.iter().filter_map(|(name, mount)| mount.map(|mount| (*name, mount)));
         let mut mounts = Vec::from_iter(of_nodes.chain(self.mounts_of_dependencies()));
@@ -204,7 +204,7 @@ impl<'a> Storage<'a> {
 
     /// Returns the mounts that may hold data in the running services that a node needs. The folders of other services
     /// are usually source code.
-    fn mounts_of_dependencies(&self) -> Vec<(&'a str, &'a Mount)> {
+    fn mounts_of_dependencies(&self) -> Vec<(&'a str, &'a ComposeMount)> {
         let nodes = BTreeSet::from_iter(self.project.nodes.values().map(|node| &node.service));
         let needed = with_dependencies(self.project, &nodes);
         let mut mounts = Vec::new();
@@ -254,12 +254,12 @@ fn with_dependencies<'a>(
 }
 
 /// Returns the innermost mount that contains `folder`.
-fn holder<'a>(service: &'a Service, folder: &str) -> Option<&'a Mount> {
+fn holder<'a>(service: &'a ComposeService, folder: &str) -> Option<&'a ComposeMount> {
     let above = service.mounts.iter().filter(|mount| Path::new(folder).starts_with(&mount.target));
     above.max_by_key(|mount| mount.target.len())
 }
 
-fn may_hold_data(mount: &Mount) -> bool {
+fn may_hold_data(mount: &ComposeMount) -> bool {
     !mount.is_read_only
         && match &mount.source {
             // A single file is configuration. The engine creates a missing path as a folder.

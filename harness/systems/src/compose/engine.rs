@@ -1,8 +1,8 @@
 //! Checks the container engine, and makes sure that it has the images.
 
-use super::programs::{self, CallError, Programs, WITHOUT_CONTAINERS};
+use super::programs::{self, CallError, ComposePrograms, WITHOUT_CONTAINERS};
 use super::yaml::{text, texts};
-use super::{Project, Service};
+use super::{ComposeService, Project};
 use records::values::exit::Failure;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,7 +14,7 @@ pub const TEMPLATES: &str = "/opt/antithesis/test/v1";
 pub(super) type Images = BTreeMap<String, Value>;
 
 /// Checks that the engine runs as root on this machine's kernel, and returns its version.
-pub(super) fn check(programs: &Programs) -> Result<String, Failure> {
+pub(super) fn check(programs: &ComposePrograms) -> Result<String, Failure> {
     check_endpoint(programs)?;
     let info = engine_info(programs)?;
     let Some(version) = text(&info["ServerVersion"]).filter(|version| !version.is_empty()) else {
@@ -40,7 +40,7 @@ pub(super) fn check(programs: &Programs) -> Result<String, Failure> {
 }
 
 /// Refuses an engine that is not reached by a Unix socket.
-fn check_endpoint(programs: &Programs) -> Result<(), Failure> {
+fn check_endpoint(programs: &ComposePrograms) -> Result<(), Failure> {
     let arguments = ["context", "inspect", "--format", "{{.Endpoints.docker.Host}}"];
     let endpoint = programs.ask_docker(&arguments).unwrap_or_default();
     if let Some((scheme, _)) = endpoint.split_once("://")
@@ -54,7 +54,7 @@ fn check_endpoint(programs: &Programs) -> Result<(), Failure> {
 }
 
 /// Returns what `docker info` says. If the command fails, its output stands under `ServerErrors`.
-fn engine_info(programs: &Programs) -> Result<Value, Failure> {
+fn engine_info(programs: &ComposePrograms) -> Result<Value, Failure> {
     match programs.ask_docker(&["info", "--format", "{{json .}}"]) {
         Ok(info) => Ok(serde_json::from_str(&info).unwrap_or_default()),
         Err(CallError::Failed(lines)) => Ok(serde_json::json!({ "ServerErrors": lines })),
@@ -99,7 +99,7 @@ fn with_docker_host_hint(failure: Failure) -> Failure {
 }
 
 /// Returns whether a service has test templates, in its image or mounted.
-pub(super) fn has_templates(programs: &Programs, project: &Project) -> bool {
+pub(super) fn has_templates(programs: &ComposePrograms, project: &Project) -> bool {
     let mut mounts = project.services.values().flat_map(|service| &service.mounts);
     let images: BTreeSet<&str> =
         project.services.values().map(|service| service.image.as_str()).collect();
@@ -112,7 +112,7 @@ pub(super) fn has_templates(programs: &Programs, project: &Project) -> bool {
 }
 
 /// Returns those images of the project that the engine has.
-pub(super) fn inspect(programs: &Programs, project: &Project) -> Images {
+pub(super) fn inspect(programs: &ComposePrograms, project: &Project) -> Images {
     let ask = |names: &[&str]| {
         let answer = programs.ask_docker(&[&["image", "inspect", "--"], names].concat()).ok()?;
         let found: Vec<Value> = serde_json::from_str(&answer).ok()?;
@@ -131,7 +131,7 @@ pub(super) fn inspect(programs: &Programs, project: &Project) -> Images {
 /// Returns all images of the project. They are built or pulled first if they are missing or their `pull_policy` asks
 /// for it, as `compose up` would.
 pub(super) fn fetch(
-    programs: &Programs,
+    programs: &ComposePrograms,
     project: &Project,
     has_build_section: impl Fn(&str) -> bool,
 ) -> Result<Images, Failure> {
@@ -139,7 +139,7 @@ pub(super) fn fetch(
 
     // Building comes first, because one service may use the image that another builds.
     for verb in ["build", "pull"] {
-        let is_due = |(name, service): &(&String, &Service)| {
+        let is_due = |(name, service): &(&String, &ComposeService)| {
             let is_missing = !images.contains_key(&service.image);
             let policy = service.pull_policy.as_deref();
             if verb == "build" {
@@ -177,7 +177,7 @@ pub(super) fn fetch(
     }
 
     match project.services.iter().find(|(_, service)| !images.contains_key(&service.image)) {
-        Some((name, Service { image, .. })) => Err(Failure::usage(format!(
+        Some((name, ComposeService { image, .. })) => Err(Failure::usage(format!(
             "the image `{image}` of service `{name}` is missing, and it has `pull_policy: never`"
         ))
         .hint("pull the image, or bring it in a file: `docker load -i FILE`")),

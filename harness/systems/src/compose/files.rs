@@ -1,7 +1,7 @@
 //! Which files make up the project, and what the words after `--` add to them.
 
 use super::keys::{EXTENSION, Keys};
-use super::programs::{self, Programs};
+use super::programs::{self, ComposePrograms};
 use super::resolved;
 use super::yaml::{self, Document};
 use records::values::exit::Failure;
@@ -72,7 +72,11 @@ impl Inputs {
     /// Reads `file`, which is a compose file or a system file that names some, and the further files that the `words`
     /// after `--` name. The harness's keys come from the system file, or else from the last `x-harness`. The words
     /// override the keys `nodes` and `keep_data`.
-    pub(super) fn read(programs: &Programs, file: &str, words: &[String]) -> Result<Self, Failure> {
+    pub(super) fn read(
+        programs: &ComposePrograms,
+        file: &str,
+        words: &[String],
+    ) -> Result<Self, Failure> {
         let keys = own_keys(file);
         let is_system_file = keys.is_some();
         let folder = Path::new(file).parent().unwrap_or(Path::new(""));
@@ -99,7 +103,7 @@ impl Inputs {
     /// Parses and hashes the compose files. Without a system file, takes the harness's keys from the last `x-harness`.
     fn read_compose_files(
         &mut self,
-        programs: &Programs,
+        programs: &ComposePrograms,
         paths: Vec<PathBuf>,
         has_system_file: bool,
     ) -> Result<(), Failure> {
@@ -134,7 +138,10 @@ impl Inputs {
 
     /// Lets Compose decide on a file that our parser cannot read. Returns the keys that must come from such a file,
     /// or `None` if our parser cannot read the output of Compose either.
-    fn read_through_compose(&self, programs: &Programs) -> Result<Option<Document>, Failure> {
+    fn read_through_compose(
+        &self,
+        programs: &ComposePrograms,
+    ) -> Result<Option<Document>, Failure> {
         let (printed, _) = programs::resolve(&programs.find_compose(self.arguments()))?;
         let Ok(resolved) = resolved::parse(&printed) else { return Ok(None) };
         // The resolved services would not show which of their variables come from an `env_file`, and so are secrets.

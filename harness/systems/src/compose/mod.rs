@@ -37,11 +37,11 @@ mod yaml;
 pub use engine::TEMPLATES;
 pub(crate) use files::is_compose_file;
 pub use files::typed_in;
-pub use programs::Programs;
+pub use programs::ComposePrograms;
 pub(crate) use project::ImageRecord;
 pub use project::{
-    Attachment, Compose, Condition, Container, Hook, InlineFile, Mount, MountSource, Network,
-    Project, ProjectRecord, ProtectedMount, Provisions, Service, Volume,
+    Attachment, Compose, ComposeContainer, ComposeMount, ComposeNetwork, ComposeService, Condition,
+    Hook, InlineFile, MountSource, Project, ProjectRecord, ProtectedMount, Provisions, Volume,
 };
 pub use server::{Adapter, Recognizer, ServiceConfig};
 
@@ -62,7 +62,7 @@ pub fn starts_containers(name: &str) -> bool {
 
 /// Reads the system of a compose file, or of a system file that names one.
 pub fn create_with(
-    programs: &Programs,
+    programs: &ComposePrograms,
     selection: &Selection,
     client: ClientKind,
     catalog: Catalog,
@@ -92,7 +92,7 @@ pub fn create_with(
 }
 
 /// Lets Compose resolve the files. Returns the project without its nodes, and the resolved file.
-fn resolve(programs: &Programs, inputs: &Inputs) -> Result<(Project, Value), Failure> {
+fn resolve(programs: &ComposePrograms, inputs: &Inputs) -> Result<(Project, Value), Failure> {
     let compose = programs.find_compose(inputs.arguments());
     let (printed, version) = programs::resolve(&compose)?;
     let resolved = resolved::parse(&printed)?;
@@ -126,7 +126,7 @@ fn configure(
         let digest = yaml::texts(&image["RepoDigests"]).into_iter().next();
         project.record.images.insert(name.clone(), ImageRecord { id, digest });
     }
-    let configure = |(name, service): (&String, &mut Service)| {
+    let configure = |(name, service): (&String, &mut ComposeService)| {
         let image = images.get(&service.image).unwrap_or(&Value::Null);
         service.has_health_check = resolved::has_health_check(&resolved["services"][name], image);
         ServiceConfig::new(name, service, resolved, image, catalog)
@@ -152,7 +152,7 @@ pub struct Outline {
 /// Summarizes a compose file: its services, the likely nodes, their port, and the built-in system that fits them. Needs
 /// no engine, and fetches no image. Whatever cannot be guessed is left empty.
 pub fn outline(file: &str, catalog: Catalog) -> Result<Outline, Failure> {
-    let programs = Programs::default();
+    let programs = ComposePrograms::default();
     let inputs = Inputs::read(&programs, file, &[])?;
     let (mut project, resolved) = resolve(&programs, &inputs)?;
     // Without an engine, the outline does without what the images say.

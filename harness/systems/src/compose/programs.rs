@@ -17,19 +17,19 @@ const QUOTED_LINES: usize = 8;
 
 /// The programs to call, each as words.
 #[derive(Clone, Debug)]
-pub struct Programs {
+pub struct ComposePrograms {
     pub docker: Vec<String>,
     /// The Compose that is used if `docker` has none.
     pub standalone: Vec<String>,
 }
 
-impl Default for Programs {
+impl Default for ComposePrograms {
     fn default() -> Self {
         Self { docker: vec!["docker".to_owned()], standalone: vec!["docker-compose".to_owned()] }
     }
 }
 
-impl Programs {
+impl ComposePrograms {
     /// Runs `docker` and returns its output.
     pub(super) fn ask_docker(&self, args: &[&str]) -> Result<String, CallError> {
         let mut command = Command::new(&self.docker[0]);

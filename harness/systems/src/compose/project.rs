@@ -18,12 +18,12 @@ pub struct Project {
     pub name: String,
     pub compose: Compose,
     /// The services of the active profiles.
-    pub services: BTreeMap<String, Service>,
+    pub services: BTreeMap<String, ComposeService>,
     /// The networks that the services use, by their keys in the file. `default` is listed like any other.
-    pub networks: BTreeMap<String, Network>,
+    pub networks: BTreeMap<String, ComposeNetwork>,
     /// The named volumes that the services use, by their keys in the file.
     pub volumes: BTreeMap<String, Volume>,
-    pub nodes: BTreeMap<NodeId, Container>,
+    pub nodes: BTreeMap<NodeId, ComposeContainer>,
     /// The services that look like set-up jobs, although no other service waits for them.
     pub jobs: Vec<String>,
     /// The services that are no nodes, and whose entry points look like workloads.
@@ -38,7 +38,7 @@ pub struct Project {
     /// The file and line of each key, such as `compose.yaml:12`, by its path.
     pub(super) lines: BTreeMap<Vec<String>, String>,
     /// The engine's ID of each container of the current run.
-    pub(super) ids: Mutex<BTreeMap<Container, String>>,
+    pub(super) ids: Mutex<BTreeMap<ComposeContainer, String>>,
 }
 
 impl Project {
@@ -50,20 +50,21 @@ impl Project {
 
     /// Returns the node of each host name and fixed address. Replicas share their names, so they are left out.
     pub fn node_hosts(&self) -> BTreeMap<String, NodeId> {
-        let hosts_of_node = |(node, Container { service: name, .. }): (&NodeId, &Container)| {
-            let service = self.services.get(name).filter(|service| service.replicas == 1)?;
-            Some(Vec::from_iter(service.hosts(name).map(|host| (host, *node))))
-        };
+        let hosts_of_node =
+            |(node, ComposeContainer { service: name, .. }): (&NodeId, &ComposeContainer)| {
+                let service = self.services.get(name).filter(|service| service.replicas == 1)?;
+                Some(Vec::from_iter(service.hosts(name).map(|host| (host, *node))))
+            };
         self.nodes.iter().filter_map(hosts_of_node).flatten().collect()
     }
 
     /// Records the ID of a container that was just created, so that commands can run in it.
-    pub fn set_id(&self, container: Container, id: String) {
+    pub fn set_id(&self, container: ComposeContainer, id: String) {
         self.ids.lock().insert(container, id);
     }
 
     /// Returns the ID of a container of the current run.
-    pub(crate) fn id(&self, container: &Container) -> Option<String> {
+    pub(crate) fn id(&self, container: &ComposeContainer) -> Option<String> {
         self.ids.lock().get(container).cloned()
     }
 }
@@ -92,13 +93,13 @@ impl Compose {
 
 /// One replica of a service.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Container {
+pub struct ComposeContainer {
     pub service: String,
     /// Counts from 1, like the label `com.docker.compose.container-number`.
     pub replica: u16,
 }
 
-impl fmt::Display for Container {
+impl fmt::Display for ComposeContainer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}-{}", self.service, self.replica)
     }
@@ -106,7 +107,7 @@ impl fmt::Display for Container {
 
 /// A service of the file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Service {
+pub struct ComposeService {
     pub replicas: u16,
     /// The name of the image. A service that is only built gets the name that `compose up` gives its image. That name
     /// depends on the project's, so a run must state it as `image`.
@@ -127,7 +128,7 @@ pub struct Service {
     /// Whether another service waits for this one to complete.
     pub is_one_shot: bool,
     /// The entries of `volumes` and `tmpfs`.
-    pub mounts: Vec<Mount>,
+    pub mounts: Vec<ComposeMount>,
     /// The user's files and folders that the file lets the service change, and that the run mounts read-only.
     pub protected: Vec<ProtectedMount>,
     /// The paths on the machine of the `devices` that it may write to.
@@ -138,7 +139,7 @@ pub struct Service {
     pub provisions: Provisions,
 }
 
-impl Service {
+impl ComposeService {
     /// Returns the names and fixed addresses by which other containers reach the service of this name.
     pub(super) fn hosts<'a>(&'a self, name: &'a str) -> impl Iterator<Item = String> + 'a {
         let Self { container_name, hostname, networks, .. } = self;
@@ -209,7 +210,7 @@ pub enum Condition {
 
 /// Something that is mounted into a container.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Mount {
+pub struct ComposeMount {
     pub source: MountSource,
     /// The path in the container.
     pub target: String,
@@ -248,7 +249,7 @@ pub enum MountSource {
 
 /// A network of the file. External networks are refused.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Network {
+pub struct ComposeNetwork {
     /// The subnets that the file fixes, such as `10.5.0.0/24`.
     pub subnets: Vec<String>,
     /// The gateways that the file fixes.

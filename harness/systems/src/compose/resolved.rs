@@ -2,7 +2,8 @@
 
 use super::yaml::{self, entries, items, text, texts};
 use super::{
-    Attachment, Condition, Mount, MountSource, Network, Project, Service, Volume, support,
+    Attachment, ComposeMount, ComposeNetwork, ComposeService, Condition, MountSource, Project,
+    Volume, support,
 };
 use records::values::exit::Failure;
 use serde_json::Value;
@@ -72,7 +73,7 @@ pub(super) fn is_external(keys: &Value) -> bool {
 }
 
 /// Reads a network. Refuses one whose packets the harness cannot carry.
-fn network(key: &str, keys: &Value, project: &Project) -> Result<Network, Failure> {
+fn network(key: &str, keys: &Value, project: &Project) -> Result<ComposeNetwork, Failure> {
     let refuse = |setting: &str, what: &str, remedy: &str| {
         let why = format!("the network `{key}` {what}, so the harness cannot carry its packets");
         Err(refusal(project, &["networks", key, setting], &why)
@@ -85,7 +86,7 @@ fn network(key: &str, keys: &Value, project: &Project) -> Result<Network, Failur
     }
     let of_address_pools =
         |setting| items(&keys["ipam"]["config"]).filter_map(move |pool| text(&pool[setting]));
-    Ok(Network {
+    Ok(ComposeNetwork {
         subnets: of_address_pools("subnet").collect(),
         gateways: of_address_pools("gateway").filter_map(|address| address.parse().ok()).collect(),
         name: text(&keys["name"]).unwrap_or_else(|| format!("{}_{key}", project.name)),
@@ -94,7 +95,12 @@ fn network(key: &str, keys: &Value, project: &Project) -> Result<Network, Failur
 }
 
 /// Reads the `keys` of a service. `all` is the whole resolved file.
-fn service(name: &str, keys: &Value, all: &Value, project: &Project) -> Result<Service, Failure> {
+fn service(
+    name: &str,
+    keys: &Value,
+    all: &Value,
+    project: &Project,
+) -> Result<ComposeService, Failure> {
     let mode = text(&keys["network_mode"]);
     let shares_network_of = mode.as_deref().and_then(|mode| mode.strip_prefix("service:"));
     if let Some(mode) = &mode
@@ -119,7 +125,7 @@ fn service(name: &str, keys: &Value, all: &Value, project: &Project) -> Result<S
     let replicas = [&keys["scale"], &keys["deploy"]["replicas"]].into_iter().find_map(text);
     // Compose names an image that it builds after the project and the service. Compose 1 joins them by `_`.
     let separator = if project.compose.is_legacy { '_' } else { '-' };
-    Ok(Service {
+    Ok(ComposeService {
         replicas: replicas.and_then(|count| count.parse().ok()).unwrap_or(1),
         image: text(&keys["image"]).unwrap_or_else(|| format!("{}{separator}{name}", project.name)),
         container_name: text(&keys["container_name"]),
@@ -142,13 +148,13 @@ fn service(name: &str, keys: &Value, all: &Value, project: &Project) -> Result<S
         has_log_server: text(&keys["logging"]["driver"])
             .is_some_and(|driver| !["json-file", "local", "none"].contains(&driver.as_str())),
         mounts: service_mounts(keys, &all["volumes"]),
-        ..Service::default()
+        ..ComposeService::default()
     })
 }
 
 /// Reads the `volumes` and `tmpfs` among the `keys` of a service. `volumes` has the named volumes of the file.
-fn service_mounts(keys: &Value, volumes: &Value) -> Vec<Mount> {
-    let tmpfs = texts(&keys["tmpfs"]).into_iter().map(|entry| Mount {
+fn service_mounts(keys: &Value, volumes: &Value) -> Vec<ComposeMount> {
+    let tmpfs = texts(&keys["tmpfs"]).into_iter().map(|entry| ComposeMount {
         source: MountSource::Tmpfs,
         target: entry.split(':').next().unwrap_or_default().to_owned(),
         is_read_only: false,
@@ -217,7 +223,7 @@ fn dependency((service, keys): (&String, &Value)) -> (String, Condition) {
 
 /// Reads an entry of a service's `volumes`: a mapping, or `[SOURCE:]TARGET[:MODES]`. `volumes` has the named volumes
 /// of the file.
-fn mount(entry: &Value, volumes: &Value) -> Mount {
+fn mount(entry: &Value, volumes: &Value) -> ComposeMount {
     let MountEntry { source, target, is_read_only } = MountEntry::parse(entry);
     let source = match source {
         _ if entry["type"] == "tmpfs" => MountSource::Tmpfs,
@@ -229,7 +235,7 @@ fn mount(entry: &Value, volumes: &Value) -> Mount {
         _ => MountSource::Anonymous,
     };
     let label = selinux_label(entry);
-    Mount { source, target: target.to_owned(), is_read_only, label }
+    ComposeMount { source, target: target.to_owned(), is_read_only, label }
 }
 
 /// What both forms of an entry in a service's `volumes` state.

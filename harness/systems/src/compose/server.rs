@@ -2,7 +2,7 @@
 
 use super::resolved::has_health_check;
 use super::yaml::{entries, items, text, texts};
-use super::{MountSource, Service};
+use super::{ComposeService, MountSource};
 use crate::{Catalog, Selection, System, Timing};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,7 +49,7 @@ pub struct Adapter {
 #[derive(Clone)]
 pub struct ServiceConfig {
     pub name: String,
-    pub service: Service,
+    pub service: ComposeService,
     /// The entry point and the command. Lines for a shell are split too, and `;` stands between their commands.
     pub words: Vec<String>,
     environment: BTreeMap<String, String>,
@@ -82,7 +82,7 @@ impl ServiceConfig {
     /// Merges the keys of a service in the `resolved` file with the defaults of its `image`.
     pub(super) fn new(
         name: &str,
-        service: &Service,
+        service: &ComposeService,
         resolved: &Value,
         image: &Value,
         catalog: Catalog,
@@ -262,7 +262,7 @@ fn tcp_port(entry: &Value) -> Option<u16> {
 }
 
 /// Returns the machine's path of each secret and bind mount, by its path in the container.
-fn files(service: &Service, keys: &Value, resolved: &Value) -> BTreeMap<PathBuf, PathBuf> {
+fn files(service: &ComposeService, keys: &Value, resolved: &Value) -> BTreeMap<PathBuf, PathBuf> {
     let secrets = items(&keys["secrets"]).filter_map(|secret| {
         let name = text(&secret["source"])?;
         let file = text(&resolved["secrets"][&name]["file"])?;

@@ -3,7 +3,7 @@
 use super::data::{self, Storage};
 use super::files::{Inputs, absolute};
 use super::kinds::Kinds;
-use super::{Adapter, Container, Project, ServiceConfig, nodes};
+use super::{Adapter, ComposeContainer, Project, ServiceConfig, nodes};
 use crate::described::{self, ClientKind, DescribedSystem};
 use crate::{
     Catalog, ClientObservers, ClientProfile, ClientSettings, FaultProfile, Installation,
@@ -206,7 +206,7 @@ fn number_nodes(project: &mut Project, chosen: &[ServiceConfig]) {
     for ServiceConfig { name, service, .. } in chosen {
         for replica in 1..=service.replicas {
             let node = NodeId(project.nodes.keys().last().map_or(1, |last| last.0 + 1));
-            let container = Container { service: name.clone(), replica };
+            let container = ComposeContainer { service: name.clone(), replica };
             names.push(if service.replicas == 1 { name.clone() } else { container.to_string() });
             project.nodes.insert(node, container);
         }

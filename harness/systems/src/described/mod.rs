@@ -49,7 +49,7 @@ pub use file::workloads::{DEFAULT_WORKLOADS, missing_operation};
 pub(super) use file::{keys, parse};
 pub use lifecycle::{Lifecycle, NodeFile, RetriedCommand};
 pub use repeats::RepeatSchedule;
-pub use request::Request;
+pub use request::ClientRequest;
 pub use system::default_workload;
 
 use super::compose::{Project, is_compose_file};

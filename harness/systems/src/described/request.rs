@@ -12,7 +12,7 @@ fn has_no_result(f: &str) -> bool {
 }
 
 /// An operation in the client protocol.
-pub trait Request: Sync {
+pub trait ClientRequest: Sync {
     /// The result of the operation.
     type Output: Send;
 
@@ -29,7 +29,7 @@ pub trait Request: Sync {
     }
 }
 
-impl Request for KvOperation {
+impl ClientRequest for KvOperation {
     type Output = KvAnswer;
 
     fn fields(&self) -> Value {
@@ -67,7 +67,7 @@ impl Request for KvOperation {
     }
 }
 
-impl Request for Invocation {
+impl ClientRequest for Invocation {
     type Output = Value;
 
     fn fields(&self) -> Value {
@@ -96,7 +96,7 @@ impl Request for Invocation {
 /// An operation of a model. Only the model knows which results fit, whatever the function is called.
 pub struct ModelRequest<'a>(pub &'a Invocation);
 
-impl Request for ModelRequest<'_> {
+impl ClientRequest for ModelRequest<'_> {
     type Output = Value;
 
     fn fields(&self) -> Value {
@@ -115,7 +115,7 @@ impl Request for ModelRequest<'_> {
 /// The fields of an operation that has ended. Any answer fits, because nothing depends on it.
 pub(super) struct EndedRequest<'a>(pub(super) &'a Value);
 
-impl Request for EndedRequest<'_> {
+impl ClientRequest for EndedRequest<'_> {
     type Output = ();
 
     fn fields(&self) -> Value {

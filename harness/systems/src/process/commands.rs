@@ -1,7 +1,7 @@
 //! Runs the commands of a system's file that do not start a node. Each runs under a subreaper, and blocks its caller.
 
 use super::child::ChildProcess;
-use super::output::{CommandOutput, Ending, OUTPUT_LIMIT_BYTES, Tail, with_quote};
+use super::output::{CommandOutput, Ending, OUTPUT_LIMIT_BYTES, OutputTail, with_quote};
 use super::program::Program;
 use std::cell::{Cell, RefCell};
 use std::io::Read;
@@ -74,7 +74,7 @@ struct LineLogger {
 impl LineLogger {
     /// Takes the new bytes from the `tail` of the stream, and logs the whole lines. Also logs the unfinished line if it
     /// is very long, or the stream has ended.
-    fn pass_on(&mut self, tail: &Tail, has_ended: bool, log: &dyn Fn(&[u8])) {
+    fn pass_on(&mut self, tail: &OutputTail, has_ended: bool, log: &dyn Fn(&[u8])) {
         // This runs after every read, and a tail holds a whole read, so nothing is missed.
         let first_new = self.taken_bytes.saturating_sub(tail.dropped);
         self.pending.extend_from_slice(&tail.bytes()[first_new..]);
@@ -151,8 +151,8 @@ fn capture(
     success: Option<RawFd>,
     is_over: &dyn Fn(&CommandOutput) -> bool,
 ) -> CommandOutput {
-    let stdout = Tail::new(OUTPUT_LIMIT_BYTES);
-    let stderr = Tail::new(OUTPUT_LIMIT_BYTES);
+    let stdout = OutputTail::new(OUTPUT_LIMIT_BYTES);
+    let stderr = OutputTail::new(OUTPUT_LIMIT_BYTES);
     let mut output = CommandOutput { ending: Ending::Cancelled, stdout, stderr };
     let mut child = match ChildProcess::spawn_under_subreaper(program, Stdio::null(), success) {
         Ok(child) => child,

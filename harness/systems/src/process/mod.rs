@@ -24,5 +24,5 @@ pub use commands::Background;
 pub use commands::run;
 pub(crate) use commands::{run_lasting, run_logged, run_until};
 pub use output::CommandOutput;
-pub(super) use output::Tail;
+pub(super) use output::OutputTail;
 pub use program::{Program, command_bound_to_thread, end_with_thread};

@@ -19,8 +19,8 @@ const QUOTED_LENGTH: usize = 300;
 #[derive(Debug)]
 pub struct CommandOutput {
     pub(super) ending: Ending,
-    pub(super) stdout: Tail,
-    pub(super) stderr: Tail,
+    pub(super) stdout: OutputTail,
+    pub(super) stderr: OutputTail,
 }
 
 impl CommandOutput {
@@ -81,14 +81,14 @@ pub(super) enum Ending {
 
 /// The last bytes of a stream.
 #[derive(Clone, Debug)]
-pub(crate) struct Tail {
+pub(crate) struct OutputTail {
     bytes: Vec<u8>,
     limit_bytes: usize,
     /// How many earlier bytes were dropped.
     pub(super) dropped: usize,
 }
 
-impl Tail {
+impl OutputTail {
     pub(crate) fn new(limit_bytes: usize) -> Self {
         Self { bytes: Vec::new(), limit_bytes, dropped: 0 }
     }

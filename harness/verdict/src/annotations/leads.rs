@@ -3,7 +3,7 @@
 //! A healthy server logs errors during a fault, while it recovers, and when it refuses a client. An error is therefore a
 //! lead only if it is new since the faults, and goes on while the cluster serves and nothing disturbs it.
 
-use crate::evidence::Evidence;
+use crate::evidence::RunEvidence;
 use crate::evidence::facts::{Facts, ok_operations};
 use crate::{Check, CheckName, Remark, Verdict, VerdictDocument};
 use faults::Moment;
@@ -33,7 +33,7 @@ impl Check {
 }
 
 /// Lists the first leads in the check `crashes`, if the run is valid.
-pub(super) fn add(document: &mut VerdictDocument, evidence: &Evidence<'_>) {
+pub(super) fn add(document: &mut VerdictDocument, evidence: &RunEvidence<'_>) {
     let crashes = document.checks.iter_mut().find(|check| check.is(CheckName::Crashes));
     let (Verdict::Valid, Some(check), Some(folder)) = (document.verdict, crashes, evidence.folder)
     else {
@@ -229,7 +229,7 @@ mod tests {
 
         let mut document =
             VerdictDocument::of("run", vec![Check::new("crashes", Verdict::Valid, "")]);
-        add(&mut document, &Evidence { folder: Some(&folder), ..Evidence::of(facts) });
+        add(&mut document, &RunEvidence { folder: Some(&folder), ..RunEvidence::of(facts) });
         document.checks[0].leads().count()
     }
 

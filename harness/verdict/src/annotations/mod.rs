@@ -6,13 +6,13 @@
 mod leads;
 
 use super::causes::{advice, busy_machine};
-use super::evidence::Evidence;
+use super::evidence::RunEvidence;
 use super::explanation::{Origin, Window, add_fault_bars, add_shards, effects, scene};
 use super::{Check, CheckName, Mark, Verdict, VerdictDocument};
 use history::Nanos;
 use records::plan::built_in::{self, KnownBug};
 
-pub(super) fn add(document: &mut VerdictDocument, evidence: &Evidence<'_>) {
+pub(super) fn add(document: &mut VerdictDocument, evidence: &RunEvidence<'_>) {
     if let Some(plan) = evidence.plan {
         advice::drop_useless_time(&mut document.checks, &evidence.facts);
         busy_machine::advise(document, &evidence.facts, plan);
@@ -43,7 +43,7 @@ fn warn_of_missed_bug(document: &mut VerdictDocument, bug: Option<&str>) {
 }
 
 /// Adds to each finding its window, its suspects, and the classes of the faults that had begun before its first sign.
-fn add_windows(checks: &mut [Check], evidence: &Evidence<'_>) {
+fn add_windows(checks: &mut [Check], evidence: &RunEvidence<'_>) {
     let facts = &evidence.facts;
     let effects = effects(facts.injections, facts.observations);
     for check in checks {
@@ -75,7 +75,7 @@ fn add_windows(checks: &mut [Check], evidence: &Evidence<'_>) {
 }
 
 /// Adds the known bugs of the tested version to the messages of the checks that they explain.
-fn name_known_bugs(checks: &mut [Check], evidence: &Evidence<'_>) {
+fn name_known_bugs(checks: &mut [Check], evidence: &RunEvidence<'_>) {
     let facts = &evidence.facts;
     let Some(plan) = evidence.plan else { return };
     let (Some(system), Some(version)) = (built_in::find(plan.adapter()), &plan.version) else {
@@ -97,8 +97,8 @@ fn name_known_bugs(checks: &mut [Check], evidence: &Evidence<'_>) {
 /// Completes the [`Origin`] of the failure with its faults and the kinds of its nodes, and records the last strike.
 ///
 /// Stops and returns `None` as soon as the records lack something.
-fn complete_origin(document: &mut VerdictDocument, evidence: &Evidence<'_>) -> Option<()> {
-    let Evidence { facts, receipts, plan, .. } = evidence;
+fn complete_origin(document: &mut VerdictDocument, evidence: &RunEvidence<'_>) -> Option<()> {
+    let RunEvidence { facts, receipts, plan, .. } = evidence;
     // A history that is checked alone has no observations. Its origin must not claim that no fault was injected.
     if facts.observations.is_empty() {
         return None;
@@ -120,8 +120,8 @@ fn complete_origin(document: &mut VerdictDocument, evidence: &Evidence<'_>) -> O
 
 /// Records the strike of the last fault before the failure: the moment in a node's work at which the fault was aimed.
 /// Returns `None` if there was no strike.
-fn note_last_strike(check: &mut Check, failed_at: Nanos, evidence: &Evidence<'_>) -> Option<()> {
-    let Evidence { facts, receipts, .. } = evidence;
+fn note_last_strike(check: &mut Check, failed_at: Nanos, evidence: &RunEvidence<'_>) -> Option<()> {
+    let RunEvidence { facts, receipts, .. } = evidence;
     let effects = effects(facts.injections, facts.observations);
     let last = effects.iter().rfind(|fault| fault.start <= failed_at)?;
     let receipt = receipts.iter().find(|receipt| receipt.id == last.id)?;
@@ -163,7 +163,7 @@ mod tests {
             seen_right: Some(Nanos((second - 1) * SECOND)),
             ..Finding::of_output(&["no entry".to_owned()])
         }));
-        add_windows(&mut checks, &Evidence::of(facts));
+        add_windows(&mut checks, &RunEvidence::of(facts));
 
         let windows = checks[0].findings.iter().map(|finding| &finding.faults_in_window);
         assert_eq!(
@@ -190,7 +190,7 @@ mod tests {
         let crashes = Check::new("crashes", Verdict::Invalid, "n2 ended").at_nodes(&[NodeId(2)]);
 
         let mut document = VerdictDocument::of("run", vec![crashes]);
-        complete_origin(&mut document, &Evidence { receipts, ..Evidence::of(facts) });
+        complete_origin(&mut document, &RunEvidence { receipts, ..RunEvidence::of(facts) });
         assert!(document.checks[0].warnings.concat().starts_with("before that, n2 was killed"));
         assert_eq!(
             ShownChecks::new(&document.checks).all_warnings().count(),

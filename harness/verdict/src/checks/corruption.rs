@@ -3,7 +3,7 @@
 //! The reports come from the errors of operations, of `setup` and the commands of faults, and of calls between nodes. An internal
 //! error proves no corruption, so it only causes a warning.
 
-use crate::evidence::Evidence;
+use crate::evidence::RunEvidence;
 use crate::evidence::facts::completed;
 use crate::failures::{FailureKind, Finding, Gravity, Signature, without_details};
 use crate::{Check, CheckName, Reason, Verdict};
@@ -68,7 +68,7 @@ impl Report {
 }
 
 /// Returns `None` if no server has reported a fault of its own.
-pub(super) fn check(evidence: &Evidence<'_>) -> Option<Check> {
+pub(super) fn check(evidence: &RunEvidence<'_>) -> Option<Check> {
     let mut violations = Vec::new();
     let mut recurrences = Vec::new();
     let mut warnings = Vec::new();
@@ -106,7 +106,7 @@ pub(super) fn check(evidence: &Evidence<'_>) -> Option<Check> {
 }
 
 /// Returns all reports, the earliest first.
-fn reports(evidence: &Evidence<'_>) -> Vec<Report> {
+fn reports(evidence: &RunEvidence<'_>) -> Vec<Report> {
     let mut reports = Vec::new();
     for operation in &evidence.facts.history.operations {
         let (Outcome::Fail { error: Some(error), .. } | Outcome::Info { error: Some(error), .. }) =
@@ -147,7 +147,7 @@ fn reports(evidence: &Evidence<'_>) -> Vec<Report> {
 }
 
 /// Says why a report is no violation. Returns `None` if it is one.
-fn excuse(report: &Report, evidence: &Evidence<'_>) -> Option<String> {
+fn excuse(report: &Report, evidence: &RunEvidence<'_>) -> Option<String> {
     if report.fault == ServerFault::Internal {
         return Some("an internal error is often a bug of the server".to_owned());
     }

@@ -2,13 +2,13 @@
 //!
 //! Such a run is never valid, and the checks that depend on the file are unknown, unless its whole lines prove a violation.
 
-use crate::evidence::Evidence;
+use crate::evidence::RunEvidence;
 use crate::evidence::damage::Damage;
 use crate::{Check, CheckName, Doubt, Verdict};
 
 const REMEDY: &str = "copy the whole run folder again, and check it with a harness that is at least as new as the run";
 
-pub(super) fn check(evidence: &Evidence<'_>) -> Option<Check> {
+pub(super) fn check(evidence: &RunEvidence<'_>) -> Option<Check> {
     if evidence.further.damage.is_empty() {
         return None;
     }
@@ -21,7 +21,7 @@ pub(super) fn check(evidence: &Evidence<'_>) -> Option<Check> {
 }
 
 /// Withdraws a result that depends on a damaged record.
-pub(super) fn qualify(check: Check, evidence: &Evidence<'_>) -> Check {
+pub(super) fn qualify(check: Check, evidence: &RunEvidence<'_>) -> Check {
     if check.is(CheckName::Records) || check.is(CheckName::Run) {
         return check;
     }

@@ -4,7 +4,7 @@
 //! lose their memory at once. If crashes have taken more, the cluster may rightly lose data or stay stuck. The crashes
 //! remain findings.
 
-use crate::evidence::Evidence;
+use crate::evidence::RunEvidence;
 use crate::evidence::facts::{Facts, Injection};
 use crate::failures::Finding;
 use crate::{Check, CheckName, Doubt, Subject};
@@ -27,7 +27,7 @@ struct Loss {
     returned: Option<Nanos>,
 }
 
-pub(super) fn qualify(mut check: Check, evidence: &Evidence<'_>) -> Check {
+pub(super) fn qualify(mut check: Check, evidence: &RunEvidence<'_>) -> Check {
     let Some(plan) = evidence.plan else { return check };
     if check.findings.is_empty() {
         return check;

@@ -31,7 +31,7 @@ pub(crate) mod workload;
 mod tests;
 
 use super::Check;
-use super::evidence::Evidence;
+use super::evidence::RunEvidence;
 use super::evidence::facts::Facts;
 use super::failures::Finding;
 use super::failures::Gravity;
@@ -42,7 +42,7 @@ use reference::restores;
 use reference::shards::{self, map_only_warning};
 
 /// All checks, in the order in which they are shown.
-const CHECKS: &[fn(&Evidence<'_>) -> Option<Check>] = &[
+const CHECKS: &[fn(&RunEvidence<'_>) -> Option<Check>] = &[
     |evidence| evidence.search.cloned(),
     |evidence| promises::assertions::check(evidence.statements, &evidence.facts),
     |evidence| promises::programs::check(evidence.statements, &evidence.facts),
@@ -66,12 +66,12 @@ const CHECKS: &[fn(&Evidence<'_>) -> Option<Check>] = &[
 ];
 
 /// Returns the results of all checks that apply.
-pub(super) fn judge(evidence: &Evidence<'_>) -> Vec<Check> {
+pub(super) fn judge(evidence: &RunEvidence<'_>) -> Vec<Check> {
     let mut results: Vec<Check> = Vec::new();
     for check in CHECKS {
         let mut findings = results.iter().flat_map(|it| &it.findings);
         let is_halted = findings.any(|finding| explains_outage(finding, &evidence.facts));
-        let result = check(&Evidence { is_halted, ..*evidence });
+        let result = check(&RunEvidence { is_halted, ..*evidence });
         let result = result.map(|result| limits::qualify(result, evidence));
         let result = result.map(|result| lost_memory::qualify(result, evidence));
         results.extend(result.map(|result| damage::qualify(result, evidence)));
@@ -92,11 +92,11 @@ fn explains_outage(finding: &Finding, facts: &Facts<'_>) -> bool {
 }
 
 /// A single node sends no messages.
-fn raft(evidence: &Evidence<'_>) -> Option<Check> {
+fn raft(evidence: &RunEvidence<'_>) -> Option<Check> {
     if evidence.plan?.nodes > 1 { evidence.further.raft.clone() } else { None }
 }
 
-fn crashes(evidence: &Evidence<'_>) -> Option<Check> {
+fn crashes(evidence: &RunEvidence<'_>) -> Option<Check> {
     let plan = evidence.plan?;
     let mut check = evidence.further.failed_calls.add_to(crashes::crashes(&evidence.facts));
     limits::doubt_kills(&mut check, evidence);
@@ -105,14 +105,14 @@ fn crashes(evidence: &Evidence<'_>) -> Option<Check> {
     Some(coverage::upgrades::name_in_crashes(check, &evidence.facts, plan, evidence.receipts))
 }
 
-fn recovery(evidence: &Evidence<'_>) -> Option<Check> {
+fn recovery(evidence: &RunEvidence<'_>) -> Option<Check> {
     let plan = evidence.plan_with_clients()?;
     let shards = evidence.further.shards.as_deref().unwrap_or_default();
     let calm = recovery::recovery_of(&evidence.facts, &evidence.properties(), shards, &plan.kinds);
     Some(recovery::failover::add_to(calm, evidence, plan))
 }
 
-fn power(evidence: &Evidence<'_>) -> Option<Check> {
+fn power(evidence: &RunEvidence<'_>) -> Option<Check> {
     evidence.plan_with_clients()?;
     let reads = evidence.properties().reads;
     let across_leader_change = coverage::reads_across_leader_change(&evidence.watched, reads);
@@ -123,7 +123,7 @@ fn power(evidence: &Evidence<'_>) -> Option<Check> {
 }
 
 /// Compares the replicas kind by kind, because indexes and digests mean nothing between kinds.
-fn replicas(evidence: &Evidence<'_>) -> Option<Check> {
+fn replicas(evidence: &RunEvidence<'_>) -> Option<Check> {
     let kinds = &evidence.plan?.kinds;
     if kinds.is_empty() {
         return replicas::replicas(&evidence.facts);
@@ -135,27 +135,27 @@ fn replicas(evidence: &Evidence<'_>) -> Option<Check> {
     results.reduce(Check::join)
 }
 
-fn restores(evidence: &Evidence<'_>) -> Option<Check> {
+fn restores(evidence: &RunEvidence<'_>) -> Option<Check> {
     evidence.plan_with_clients()?;
     restores::restores(&evidence.facts, evidence.receipts)
 }
 
-fn clients(evidence: &Evidence<'_>) -> Option<Check> {
+fn clients(evidence: &RunEvidence<'_>) -> Option<Check> {
     let plan = evidence.plan_with_clients()?;
     plan.has_client_program().then(|| clients::clients(&evidence.facts))
 }
 
-fn protocol(evidence: &Evidence<'_>) -> Option<Check> {
+fn protocol(evidence: &RunEvidence<'_>) -> Option<Check> {
     let system = built_in::find(&evidence.plan?.system)?;
     system.has_protocol_check.then(|| protocol::protocol(&evidence.facts))
 }
 
-fn revisions(evidence: &Evidence<'_>) -> Option<Check> {
+fn revisions(evidence: &RunEvidence<'_>) -> Option<Check> {
     evidence.search?;
     evidence.revisions.map(revisions::revisions)
 }
 
-fn shards(evidence: &Evidence<'_>) -> Option<Check> {
+fn shards(evidence: &RunEvidence<'_>) -> Option<Check> {
     let plan = evidence.plan?;
     let mut check =
         shards::shards(evidence.further.shards.as_deref()?, plan.nodes, evidence.is_halted);

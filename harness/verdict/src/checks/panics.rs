@@ -3,7 +3,7 @@
 //! A logger may print a panic in any form, so such a line proves no crash. But a task may have died.
 
 use crate::Doubt;
-use crate::evidence::Evidence;
+use crate::evidence::RunEvidence;
 use crate::evidence::facts::Facts;
 use crate::failures::shape;
 use faults::registry;
@@ -31,7 +31,7 @@ static PANIC: LazyLock<Regex> = LazyLock::new(|| {
 });
 
 /// Returns a doubt for each different line that reports a panic during the work or the recovery.
-pub(super) fn doubts(evidence: &Evidence<'_>) -> Vec<Doubt> {
+pub(super) fn doubts(evidence: &RunEvidence<'_>) -> Vec<Doubt> {
     let facts = &evidence.facts;
     let (Some(folder), Some(work)) = (evidence.folder, facts.phase(Phase::Work)) else {
         return Vec::new();
@@ -149,7 +149,7 @@ mod tests {
             write_log(&folder, "n1", lines);
 
             let facts = Facts { observations, nodes: 1, ..Facts::of(&history) };
-            let evidence = Evidence { folder: Some(&folder), ..Evidence::of(facts) };
+            let evidence = RunEvidence { folder: Some(&folder), ..RunEvidence::of(facts) };
             assert_eq!(doubts(&evidence).len(), count, "{why}");
         }
     }

@@ -1,7 +1,7 @@
 //! Finds what a run in progress has yet to test, by the checks that will judge it.
 
 use super::{coverage, power, promises, recovery};
-use crate::evidence::Evidence;
+use crate::evidence::RunEvidence;
 use crate::evidence::facts::Facts;
 use crate::{Check, CheckName, Doubt, Subject, Turn};
 use history::Nanos;
@@ -11,7 +11,7 @@ use records::recovery::time_between;
 /// Returns the doubts that have a turn. The next round has been waiting for the cluster since `waiting_since`.
 ///
 /// The result is empty once a fault could not be healed.
-pub(crate) fn shortfalls(evidence: &Evidence<'_>, waiting_since: Option<Nanos>) -> Vec<Doubt> {
+pub(crate) fn shortfalls(evidence: &RunEvidence<'_>, waiting_since: Option<Nanos>) -> Vec<Doubt> {
     let Some(plan) = evidence.plan else { return Vec::new() };
     let facts = &evidence.facts;
     if facts.injections.iter().any(|fault| fault.end.is_none()) {

@@ -4,7 +4,7 @@
 //! then until the invocation of the last read that lacks it, as in Jepsen's `set-full` checker. Only reads can show that
 //! a node lacks an element, so the figure is a lower bound. The figures never change a verdict.
 
-use crate::evidence::Evidence;
+use crate::evidence::RunEvidence;
 use crate::evidence::facts::{completed, ok_operations};
 use crate::{Check, CheckName};
 use history::{Nanos, NodeId, Operation, Outcome};
@@ -16,7 +16,7 @@ use std::collections::{BTreeSet, HashMap};
 const SPREADING: [&str; 2] = ["broadcast", "g-set"];
 
 /// Returns the check `messages`, if the run has counted its messages.
-pub(super) fn check(evidence: &Evidence<'_>) -> Option<Check> {
+pub(super) fn check(evidence: &RunEvidence<'_>) -> Option<Check> {
     let messages = evidence.further.messages?;
     let history = evidence.facts.history;
     if history.operations.is_empty() {

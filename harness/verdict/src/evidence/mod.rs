@@ -28,7 +28,7 @@ use workloads::{Properties, Workload};
 /// A record that is absent or unreadable is empty here. A check need not tell the two apart, because `checks::damage`
 /// withdraws the results that rest on an unreadable record.
 #[derive(Clone, Copy)]
-pub(crate) struct Evidence<'a> {
+pub(crate) struct RunEvidence<'a> {
     pub(crate) facts: Facts<'a>,
     /// Like `facts`, but with the roles and indexes of only the kind of node that faults aim at.
     pub(crate) watched: Facts<'a>,
@@ -70,7 +70,7 @@ pub struct FurtherRecords {
     pub damage: Vec<Damage>,
 }
 
-impl<'a> Evidence<'a> {
+impl<'a> RunEvidence<'a> {
     /// Returns evidence without any further records.
     pub(crate) fn of(facts: Facts<'a>) -> Self {
         static NO_RECORDS: LazyLock<FurtherRecords> = LazyLock::new(FurtherRecords::default);

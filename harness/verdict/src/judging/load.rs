@@ -7,7 +7,7 @@ use super::limited::{LimitedReader, ReadLimits};
 use super::open::Pipes;
 use crate::evidence::damage::Dependents;
 use crate::evidence::facts::{Facts, Injection};
-use crate::evidence::{Evidence, FurtherRecords};
+use crate::evidence::{FurtherRecords, RunEvidence};
 use crate::{CheckName, RaftRules, Verdict, VerdictDocument};
 use faults::Receipt;
 use history::{Header, History, HistoryError, Order, read_jsonl_parallel};
@@ -108,14 +108,14 @@ impl CheckInput {
     }
 
     /// Returns the evidence that these records give, before the history is searched.
-    pub(super) fn evidence<'a>(&'a self, facts: Facts<'a>) -> Evidence<'a> {
-        Evidence {
+    pub(super) fn evidence<'a>(&'a self, facts: Facts<'a>) -> RunEvidence<'a> {
+        RunEvidence {
             plan: self.plan.as_ref(),
             receipts: &self.receipts,
             statements: &self.statements,
             revisions: self.revisions.as_deref(),
             further: &self.further,
-            ..Evidence::of(facts)
+            ..RunEvidence::of(facts)
         }
     }
 

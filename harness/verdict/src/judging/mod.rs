@@ -43,7 +43,7 @@ pub use stored::{
 
 use super::annotations;
 use super::checks::{self, coverage};
-use super::evidence::Evidence;
+use super::evidence::RunEvidence;
 use super::evidence::facts::Facts;
 use super::evidence::injection::injections;
 use crate::{Check, CheckName, Doubt, Seconds, VerdictDocument};
@@ -291,7 +291,7 @@ fn judge_since(
     // With several kinds of node, `watched` has only the roles and indexes of the first kind that faults aim at.
     let watched_kind = recorded.plan.as_ref().and_then(|plan| plan.watched_kind());
     let observations = &records::Observation::of_kind(facts.observations, watched_kind);
-    let evidence = Evidence {
+    let evidence = RunEvidence {
         watched: Facts { observations, ..facts },
         folder,
         workload: Some(workload),

@@ -3,7 +3,7 @@
 use super::{CheckInput, CheckOptions, find_workload, judge_folder_of, model};
 use crate::checks::coverage::requested_classes;
 use crate::checks::progress;
-use crate::evidence::Evidence;
+use crate::evidence::RunEvidence;
 use crate::evidence::facts::Facts;
 use crate::evidence::injection::injections;
 use crate::{CheckName, Doubt, Verdict};
@@ -59,6 +59,6 @@ pub fn find(
 
     let facts =
         Facts { observations, effects, ..recorded.facts(&requested, &functions, &ended_faults) };
-    let evidence = Evidence { workload: Some(workload), ..recorded.evidence(facts) };
+    let evidence = RunEvidence { workload: Some(workload), ..recorded.evidence(facts) };
     progress::shortfalls(&evidence, waiting_since)
 }

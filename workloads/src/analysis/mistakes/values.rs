@@ -18,7 +18,7 @@ pub(crate) fn are_alike(a: &Value, b: &Value) -> bool {
     let text = |value: &Value| {
         let text = value_text(value);
         let text = text.trim_matches('"');
-        text.strip_suffix(".0").unwrap_or(text).to_owned()
+        text.trim_suffix(".0").to_owned()
     };
     let is_other_kind = discriminant(a) != discriminant(b) || a.is_f64() != b.is_f64();
     is_other_kind && text(a) == text(b)

@@ -234,7 +234,7 @@ async fn changes_through(
     loop {
         let batch = store.watch(PREFIX.to_owned(), from).await?;
         for change in batch.changes {
-            let key = change.key.strip_prefix(PREFIX).unwrap_or(&change.key);
+            let key = change.key.trim_prefix(PREFIX);
             changes.push(json!([change.revision, key, store::parse_text::<Value>(&change.value)?]));
         }
         if batch.through >= last {

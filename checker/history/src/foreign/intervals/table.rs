@@ -288,7 +288,7 @@ impl<'a> Rows<'a> {
         {
             return Ok(Cell { text: bare.into(), untrimmed: None, is_quoted: false });
         }
-        let whole = bare.strip_suffix('\r').unwrap_or(bare);
+        let whole = bare.trim_suffix('\r');
         let text = whole.trim();
         if !text.starts_with('"') {
             let untrimmed = (whole.len() != text.len()).then_some(whole);

@@ -3,6 +3,7 @@
 use super::{all_said, named, options, read, refused, refused_with};
 use history::{ForeignOptions, Format, HistoryError, Nanos, read_foreign};
 use serde_json::{Value, json};
+use std::assert_matches;
 
 #[test]
 fn what_only_the_functions_tell_is_marked() {
@@ -247,7 +248,7 @@ fn a_compare_and_set_may_have_its_key_beside_its_values() {
 fn a_function_that_no_workload_has_is_named_with_its_line() {
     let text = b"0 :invoke :write 1\n1 :invoke :push 1\n";
     let error = read_foreign(text, &options(Format::Txt)).unwrap_err();
-    assert!(matches!(error, HistoryError::Function { line: 2, function } if function == "push"));
+    assert_matches!(error, HistoryError::Function { line: 2, function } if function == "push");
 }
 
 #[test]

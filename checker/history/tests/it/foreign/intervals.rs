@@ -2,6 +2,7 @@
 
 use super::{all_said, line_of, named, options, read};
 use history::{Format, History, HistoryError, Order, read_foreign};
+use std::assert_matches;
 
 const TITLES: &str = "client,op,key,value,result,status,start,end\n";
 const ROWS: &str = "0,write,é,3,,ok,10,20\n1,cas,é,\"[3,4]\",true,ok,15,30\n0,read,é,,4,ok,40,50\n";
@@ -344,7 +345,7 @@ fn what_could_be_misread_is_refused_with_its_line() {
 #[test]
 fn a_row_of_endless_separators_is_refused_before_it_is_split() {
     let error = detect_and_read(format!("{TITLES}{ROWS}{}\n", ",".repeat(2 << 20))).unwrap_err();
-    assert!(matches!(error, HistoryError::Event { line: 5, .. }), "{error}");
+    assert_matches!(error, HistoryError::Event { line: 5, .. }, "{error}");
 }
 
 #[test]

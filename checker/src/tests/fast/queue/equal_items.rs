@@ -8,6 +8,7 @@ use crate::tests::fast::find;
 use crate::tests::options;
 use crate::tests::replay::assert_order;
 use crate::{Answer, Call, Finding, Limits, Options, SequentialSpec, linearizable};
+use std::assert_matches;
 use std::collections::VecDeque;
 
 fn drain(start: u64, end: u64, items: &[u64]) -> Call<Plain> {
@@ -64,7 +65,7 @@ fn a_queue_may_hold_items_at_first() {
     assert_legal(&[1, 2], &[dequeue(0, 1, Some(1)), enqueue(2, 3, 1), dequeue(4, 5, Some(2))]);
     let initial = Queue(VecDeque::from([1, 2]));
     let found = find(&initial, &[dequeue(0, 1, Some(2)), dequeue(2, 3, Some(1))]);
-    assert!(matches!(found, Finding::Illegal { ref calls, .. } if *calls == [0]), "{found:?}");
+    assert_matches!(found, Finding::Illegal { ref calls, .. } if *calls == [0]);
 }
 
 #[test]

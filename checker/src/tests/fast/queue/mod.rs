@@ -13,6 +13,7 @@ use crate::tests::simulate::{Calls, simulate};
 use crate::{
     Answer, Budget, Call, Finding, Limits, Postcondition, Precondition, SequentialSpec, Spec,
 };
+use std::assert_matches;
 use std::collections::VecDeque;
 
 type Plain = Queue<u64>;
@@ -246,7 +247,7 @@ fn an_unknown_dequeue_that_starts_too_late_explains_no_loss() {
 
     // If no order is asked for, the attempt to build one cannot reveal a wrong assignment.
     let found = EMPTY.specialised(&with(6), false, &mut Budget::new(Limits::default(), &|| false));
-    assert!(matches!(found, Ok(Finding::Illegal { .. })), "{found:?}");
+    assert_matches!(found, Ok(Finding::Illegal { .. }));
 
     let found = find(&EMPTY, &with(5));
     let Finding::Legal { order, .. } = found else { panic!("in time: {found:?}") };

@@ -11,6 +11,7 @@ use crate::tests::generate::{Item, Source, every, history, small};
 use crate::tests::oracle::is_legal;
 use crate::{Answer, Budget, Call, Finding, Limits, Spec, Verdict};
 use busy::{Busy, busy};
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -121,7 +122,7 @@ fn a_large_set_takes_steps_in_proportion() {
     let work = count + 20 * count;
     let mut budget = Budget::new(Limits { steps: 3 * work, ..Limits::default() }, &|| false);
     let found = initial.specialised(&calls, true, &mut budget);
-    assert!(matches!(found, Ok(Finding::Legal { order, .. }) if order.len() == calls.len()));
+    assert_matches!(found, Ok(Finding::Legal { order, .. }) if order.len() == calls.len());
     assert_heeds_budget(&initial, &calls);
 }
 
@@ -249,7 +250,7 @@ fn proofs_of_sets_that_shrink_keep_what_they_rely_on() {
 fn a_call_of_unknown_outcome_changes_an_element_once() {
     let lost = |start, op| Call { answer: None, ..call(start, start, op, Ret::Done) };
     let once = [lost(0, Op::Add(1)), read(2, 3, &[1]), remove(4, 5, 1), read(6, 7, &[])];
-    assert!(matches!(find(&empty(), &once), Finding::Legal { order, .. } if order == [0, 1, 2, 3]));
+    assert_matches!(find(&empty(), &once), Finding::Legal { order, .. } if order == [0, 1, 2, 3]);
 
     let twice = [&once[..], &[read(8, 9, &[1])]].concat();
     assert!(
@@ -318,8 +319,9 @@ fn busy_sets_are_decided() {
                     let part: Vec<_> =
                         proof.iter().map(|place| calls[*place as usize].clone()).collect();
                     assert!(part.len() < 1_500, "{}", part.len());
-                    assert!(
-                        matches!(find(&initial, &part), Finding::Illegal { .. }),
+                    assert_matches!(
+                        find(&initial, &part),
+                        Finding::Illegal { .. },
                         "the proof is illegal on its own"
                     );
                     illegal += 1;

@@ -2,6 +2,7 @@
 
 mod many;
 
+use std::assert_matches;
 use std::time::Duration;
 
 use cluster::bug::Bugs;
@@ -174,7 +175,7 @@ async fn a_wiped_node_is_refused() {
 
     let error = nodes.ended(wiped).await;
     let message = error.to_string();
-    assert!(matches!(error, NodeError::Stranger { .. }), "{message}");
+    assert_matches!(error, NodeError::Stranger { .. }, "{message}");
     assert!(message.contains(&format!("members replace {wiped} NEW_ID")), "{message}");
 
     // The other nodes continue, and the id can be used again after it was removed.
@@ -229,7 +230,7 @@ async fn a_wiped_node_elects_nobody() {
     }
 
     nodes.start_again(leader);
-    assert!(matches!(nodes.ended(wiped).await, NodeError::Stranger { .. }));
+    assert_matches!(nodes.ended(wiped).await, NodeError::Stranger { .. });
     let leader = nodes.leader().await;
     let mut client = nodes.client(leader).await;
     assert_eq!(client.execute(read("k")).await, Answer::value("1"));
@@ -256,7 +257,7 @@ async fn a_node_that_missed_its_removal_is_told_and_ends() {
     nodes.start_again(removed);
     let error = nodes.ended(removed).await;
     let message = error.to_string();
-    assert!(matches!(error, NodeError::Removed { .. }), "{message}");
+    assert_matches!(error, NodeError::Removed { .. }, "{message}");
     assert!(message.contains(&format!("node {removed} was removed")), "{message}");
 
     let mut client = nodes.client(leader).await;

@@ -5,6 +5,7 @@ mod random;
 mod testbed;
 mod upgrades;
 
+use std::assert_matches;
 use std::time::Duration;
 
 use cluster::node::Config;
@@ -152,7 +153,7 @@ async fn a_write_is_not_forwarded_to_the_leader_of_another_cluster() {
     testbed.start(3, misled).await.unwrap();
     until("node 3 follows", async || (testbed.status(3).await.leader == 1).then_some(())).await;
     let answer = attempt(testbed.client_address(3), write("owner", "a")).await;
-    assert!(matches!(answer, Some(Answer::Error(..))), "{answer:?}");
+    assert_matches!(answer, Some(Answer::Error(..)));
     assert_eq!(testbed.execute(5, read("owner")).await, Answer::value("b"));
 }
 

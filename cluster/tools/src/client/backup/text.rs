@@ -1,9 +1,8 @@
 //! Describes backups, restores and their progress in words.
 
 use crate::node::backup_files::{Progress, Restored, Summary, Target};
-use records::values::text::shell_path;
+use records::values::text::{counted, shell_path};
 use report::terminal::progress::busy;
-use report::terminal::status::count;
 use report::terminal::{program, progress as screen};
 use std::fmt::Write as _;
 use std::path::Path;
@@ -31,7 +30,7 @@ pub(super) fn summary(file: &Path, summary: &Summary) -> String {
     let Summary { cluster, node, first_revision: first, last_revision: last, last_term, .. } =
         summary;
     let file = file.display();
-    let keys = count(summary.keys, "key");
+    let keys = counted(summary.keys, "key");
     let bytes = size(summary.bytes);
     let content = match first == last {
         true => format!("revision {first}, {keys}"),
@@ -63,10 +62,10 @@ pub(super) fn restored(target: &Target, restored: &Restored) -> String {
     let Restored { cluster, from_revision, revision, .. } = restored;
     let mut text = format!(
         "restored revision {from_revision} as revision {revision} of the new cluster {cluster}: {}\n",
-        count(restored.keys, "key")
+        counted(restored.keys, "key")
     );
     if restored.dropped_keys > 0 {
-        let dropped = count(restored.dropped_keys, "key");
+        let dropped = counted(restored.dropped_keys, "key");
         let _ = writeln!(text, "left out {dropped} with a lease, such as locks");
     }
 
@@ -96,7 +95,7 @@ fn size(bytes: u64) -> String {
     const KIB: u64 = 1024;
     const MIB: u64 = 1024 * KIB;
     match bytes {
-        ..KIB => count(bytes, "byte"),
+        ..KIB => counted(bytes, "byte"),
         KIB..MIB => format!("{:.1} KiB", bytes as f64 / KIB as f64),
         _ => format!("{:.1} MiB", bytes as f64 / MIB as f64),
     }

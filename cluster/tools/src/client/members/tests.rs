@@ -4,6 +4,7 @@ use super::args::NewNodeArgs;
 use super::goal::{Goal, LeaderView, NextAction};
 use super::start::start_command;
 use reference::members::{LeaderRequest, MemberKind, MemberView, NodeView};
+use std::assert_matches;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -119,8 +120,9 @@ fn a_member_counts_only_if_it_answered_after_the_command_began() {
     // Without node 2, the quorum needs node 3. `elapsed` is how long the command has run.
     let after =
         |elapsed| Goal::Remove(2).next_step(LeaderView { elapsed, ..LeaderView::new(&view) });
-    assert!(
-        matches!(after(Duration::from_millis(200)), NextAction::Blocked(_)),
+    assert_matches!(
+        after(Duration::from_millis(200)),
+        NextAction::Blocked(_),
         "its answer of 300 ms ago is older than the command"
     );
     assert_eq!(after(Duration::from_millis(400)), NextAction::Finish(LeaderRequest::Remove(2)));
@@ -150,7 +152,7 @@ fn a_voter_that_answers_but_cannot_write_does_not_count() {
 #[test]
 fn nothing_is_done_while_a_change_is_in_progress() {
     let view = NodeView { is_settled: false, ..view("vv_v") };
-    assert!(matches!(step(REPLACE, &view), NextAction::Blocked(_)));
+    assert_matches!(step(REPLACE, &view), NextAction::Blocked(_));
 }
 
 #[test]

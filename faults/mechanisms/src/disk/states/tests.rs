@@ -4,6 +4,7 @@ use super::*;
 use crate::disk::Image;
 use crate::disk::model::ROOT;
 use faults::disk::Promises;
+use std::assert_matches;
 use std::os::unix::fs::MetadataExt;
 
 /// Returns a file that has grown and got a new first page since its last sync.
@@ -73,7 +74,7 @@ fn a_rare_moment_comes_first_and_few_snapshots_wait() {
     }
     assert_eq!(snapshots.waiting.len() as u64, SNAPSHOT_LIMIT);
     let next = snapshots.execute(StateCommand::Next);
-    assert!(matches!(&next, StateReply::Current(first, _) if *first == moment(777)), "{next:?}");
+    assert_matches!(&next, StateReply::Current(first, _) if *first == moment(777));
     assert_eq!(snapshots.execute(StateCommand::NextNew), StateReply::Nothing);
     assert_ne!(snapshots.execute(StateCommand::Next), StateReply::Nothing);
 }
@@ -101,10 +102,7 @@ fn a_tried_moment_after_a_rare_change_comes_before_a_new_pair_of_common_operatio
     // The usual moments come first, because they have now followed the rare rename.
     for expected in [&usual[1], &usual[0], &pair, &rename[1], &rename[0]] {
         let next = snapshots.execute(StateCommand::Next);
-        assert!(
-            matches!(&next, StateReply::Current(current, _) if current == expected),
-            "{next:?}"
-        );
+        assert_matches!(&next, StateReply::Current(current, _) if current == expected);
     }
 }
 
@@ -134,7 +132,7 @@ fn a_first_start_keeps_its_first_changes_in_order_and_loses_nothing() {
 
     for number in 0..first_start::SNAPSHOT_LIMIT {
         let next = snapshots.execute(StateCommand::NextOfFirstStart);
-        assert!(matches!(next, StateReply::Current(at, _) if at == moment("write", number)));
+        assert_matches!(next, StateReply::Current(at, _) if at == moment("write", number));
     }
 
     let (state, _) = snapshots.current.as_ref().unwrap().state(1).unwrap();

@@ -6,7 +6,7 @@ use super::pairing::{Paired, Pairing};
 use super::watch::CallWatch;
 use crate::message::frame::payload;
 use faults::Link;
-use faults::message::calls::{Exchange, MethodRole, RaftCall};
+use faults::message::calls::{AnswerPairing, MethodRole, RaftCall};
 use parking_lot::Mutex;
 use std::time::{Duration, Instant};
 
@@ -42,7 +42,7 @@ impl<'a> WatchedCall<'a> {
 
     /// Returns whether the relay can repeat the call as a whole, and read its answer.
     pub(in crate::message) fn is_unary(&self) -> bool {
-        self.exchange() == Some(Exchange::Unary)
+        self.exchange() == Some(AnswerPairing::Unary)
     }
 
     /// Records a message of the request, which is `None` if it is too long to be read. Returns the call if it is a request for
@@ -50,7 +50,7 @@ impl<'a> WatchedCall<'a> {
     pub(in crate::message) fn note_request(&self, message: Option<&[u8]>) -> Option<RaftCall> {
         let mut state = self.state.lock();
         let is_first = !std::mem::replace(&mut state.has_request, true);
-        if !is_first && matches!(self.exchange(), None | Some(Exchange::Unary)) {
+        if !is_first && matches!(self.exchange(), None | Some(AnswerPairing::Unary)) {
             self.note_unknown_stream(&mut state);
             return None;
         }
@@ -98,13 +98,14 @@ impl<'a> WatchedCall<'a> {
         };
 
         let payload =
-            if exchange == Exchange::RequestsOnly { None } else { message.and_then(payload) };
+            if exchange == AnswerPairing::RequestsOnly { None } else { message.and_then(payload) };
         let Some((payload, answer)) =
             payload.and_then(|bytes| Some((bytes, decode::answer(fields, bytes)?)))
         else {
             return self.note_unread(&mut state);
         };
-        let has_reference = exchange == Exchange::Stream && decode::has_reference(fields, payload);
+        let has_reference =
+            exchange == AnswerPairing::Stream && decode::has_reference(fields, payload);
         match state.pairing.pair(answer, has_reference) {
             Paired::Call(call) => self.watch.record_answer(call, answer, is_withheld),
             Paired::PreVote => {}
@@ -127,7 +128,7 @@ impl<'a> WatchedCall<'a> {
         }
     }
 
-    fn exchange(&self) -> Option<Exchange> {
+    fn exchange(&self) -> Option<AnswerPairing> {
         match self.role? {
             MethodRole::Vote(exchange) | MethodRole::Append(exchange) => Some(exchange),
             MethodRole::Unreadable | MethodRole::Reconfiguration => None,

@@ -17,7 +17,7 @@ pub use lease::*;
 pub(super) use login::Login;
 pub use watch::*;
 
-use crate::grpc::{self, ANSWER_LIMIT_BYTES, UnaryConnection};
+use crate::grpc_connection::{self, ANSWER_LIMIT_BYTES, UnaryConnection};
 use hyper_util::rt::TokioIo;
 use prost::Message;
 use recording::exchanges;
@@ -129,7 +129,7 @@ fn channel_over(connector: &Connector, address: SocketAddr, connect_limit: Durat
     // The connector does the handshake of TLS, so tonic must not see `https` in the endpoint.
     Endpoint::from_shared(format!("http://{address}"))
         .expect("a socket address is a valid authority")
-        .origin(grpc::origin(connector, address))
+        .origin(grpc_connection::origin(connector, address))
         .connect_timeout(connect_limit)
         .connect_with_connector_lazy(Dialer(connector.clone(), address))
 }

@@ -283,7 +283,7 @@ async fn answers_are_answers_and_their_revisions_are_told() {
         "each revision names its node, its key and a span of time"
     );
     assert!(
-        told.windows(2).all(|two| two[0].end < two[1].begin),
+        told.array_windows().all(|[earlier, later]| earlier.end < later.begin),
         "the operations ran one after another"
     );
 }

@@ -9,7 +9,7 @@
 use super::log::Log;
 use crate::maelstrom::line::LIMIT_BYTES;
 use parking_lot::Mutex;
-use recording::ring::{self, MessageId, Step};
+use recording::ring::{self, MessageId, RingStep};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use tokio::sync::Notify;
@@ -70,7 +70,7 @@ impl Queue {
             {
                 let Some((oldest, trace)) = state.lines.pop_front() else { break };
                 if let Trace::Outgoing(id) | Trace::Incoming(id) = trace {
-                    ring::ended(Step::Dropped, id);
+                    ring::ended(RingStep::Dropped, id);
                 }
                 state.bytes -= oldest.len();
                 state.dropped += 1;
@@ -107,7 +107,7 @@ impl Queue {
         let mut state = self.state.lock();
         let (line, trace) = state.lines.pop_front()?;
         if let Trace::Incoming(id) = trace {
-            ring::ended(Step::Delivered, id);
+            ring::ended(RingStep::Delivered, id);
         }
         state.bytes -= line.len();
         Some(line)

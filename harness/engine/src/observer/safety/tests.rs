@@ -6,7 +6,7 @@ use history::NodeId;
 use systems::RaftState;
 
 fn n(node: u16) -> Member {
-    Member { node: NodeId(node), life: 0 }
+    Member { node: NodeId(node), incarnation: 0 }
 }
 
 /// Returns a node's status in a three-node cluster that has elected n1 in term 2 and committed `index` entries.
@@ -77,7 +77,7 @@ fn a_node_keeps_what_it_has_stored() {
     assert_eq!(violation(&[RaftState { commit: 4, ..at(2, 5) }, at(2, 4)]), "", "truncated");
 
     // A replacement of n2 is another member, which begins with an empty log.
-    let replaced = RaftState { member: Member { life: 1, ..n(2) }, ..at(2, 0) };
+    let replaced = RaftState { member: Member { incarnation: 1, ..n(2) }, ..at(2, 0) };
     assert_eq!(violation(&[at(2, 5), replaced]), "");
 }
 

@@ -10,7 +10,7 @@ pub const SERVICES: u16 = 0;
 
 /// How a system's recorded messages are read.
 #[derive(Clone, Copy, Debug)]
-pub struct Format {
+pub struct MessageFormat {
     pub describe: fn(&[u8]) -> Content,
     /// Whether the verdict reports the messages per operation.
     pub is_counted: bool,
@@ -18,7 +18,7 @@ pub struct Format {
 
 /// The first line of the file.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Window {
+pub struct MessageWindow {
     /// The format version, 1.
     pub messages: u32,
     pub nodes: u16,

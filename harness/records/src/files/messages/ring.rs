@@ -22,7 +22,7 @@ const TIME_BYTES: std::ops::Range<usize> = 9..17;
 
 /// What has happened to a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Step {
+pub enum RingStep {
     Sent,
     Delivered,
     /// A full queue has dropped the message.
@@ -46,9 +46,9 @@ impl MessageId {
 
 /// A step of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Record<'a> {
-    pub step: Step,
-    /// The sender, if the step is [`Step::Sent`].
+pub struct RingRecord<'a> {
+    pub step: RingStep,
+    /// The sender, if the step is [`RingStep::Sent`].
     pub from: u16,
     pub id: MessageId,
     pub time: u64,
@@ -75,7 +75,7 @@ pub fn is_broken(segment: &[u8]) -> bool {
 }
 
 /// Returns the records of a segment, up to the first that is incomplete or malformed.
-pub fn records(segment: &[u8]) -> impl Iterator<Item = Record<'_>> {
+pub fn records(segment: &[u8]) -> impl Iterator<Item = RingRecord<'_>> {
     let mut rest = segment.get(SEGMENT_HEADER..).unwrap_or_default();
     std::iter::from_fn(move || {
         let length = u32::from_le_bytes(*rest.first_chunk()?) as usize;
@@ -86,16 +86,16 @@ pub fn records(segment: &[u8]) -> impl Iterator<Item = Record<'_>> {
         let u16_at = |at: usize| u16::from_le_bytes([header[at], header[at + 1]]);
         let u64_at = |at: usize| header[at..].first_chunk().copied().map(u64::from_le_bytes);
         let step = match header[4] {
-            0 => Step::Sent,
-            1 => Step::Delivered,
-            2 => Step::Dropped,
+            0 => RingStep::Sent,
+            1 => RingStep::Delivered,
+            2 => RingStep::Dropped,
             _ => return None,
         };
         let from = u16_at(5);
         let to = u16_at(7);
         let time = u64_at(TIME_BYTES.start)?;
         let fingerprint = u64_at(17)?;
-        Some(Record { step, from, id: MessageId { to, fingerprint }, time, content })
+        Some(RingRecord { step, from, id: MessageId { to, fingerprint }, time, content })
     })
 }
 
@@ -125,7 +125,7 @@ pub fn convert_times(folder: &Path, mut convert: impl FnMut(u64) -> u64) -> io::
 /// Reads a ring from its oldest record to its newest, and returns the periods for which it lacks records.
 ///
 /// Each period is a pair of times. The last one ends at `u64::MAX` if the newest records are missing.
-pub fn read(folder: &Path, mut on_record: impl FnMut(Record<'_>)) -> Vec<(u64, u64)> {
+pub fn read(folder: &Path, mut on_record: impl FnMut(RingRecord<'_>)) -> Vec<(u64, u64)> {
     let mut gaps = Vec::new();
     let mut last_time = 0;
     let mut is_after_gap = false;

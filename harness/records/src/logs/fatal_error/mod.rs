@@ -4,7 +4,7 @@
 //! says why a process ended. This module chooses among the reports of runtimes, which `report` parses, and the errors
 //! that the program has logged, which `logged_error` finds.
 
-use super::crash::Cause;
+use super::crash::LoggedCause;
 use super::frames::{self, Frame, Origin};
 use super::logged_error::{self, error_message, has_survived, is_notice};
 use super::prefix::is_prefix;
@@ -55,9 +55,9 @@ pub enum Uncaught {
 pub struct FatalError {
     /// The message with the file and the line where the error occurred, if they were printed.
     pub message: String,
-    pub cause: Cause,
+    pub cause: LoggedCause,
     /// Like `cause`, but without the functions that only raise the error. It is for readers, and no part of an id.
-    pub shown_cause: Cause,
+    pub shown_cause: LoggedCause,
     /// The indexes of the lines with the frames of those functions, if they follow the message.
     pub raiser_lines: Range<usize>,
     pub(super) source: Source,
@@ -162,7 +162,7 @@ impl FatalError {
         let calls = callers.filter_map(|frame| lines.get(frame.line + 1));
         let calls = calls.filter(|line| line.starts_with("    "));
 
-        let cause = Cause {
+        let cause = LoggedCause {
             error: match own.first().filter(|frame| !frame.place.is_empty()) {
                 Some(frame) => format!("{} ({})", limited(words), frame.place),
                 None => limited(words),

@@ -89,7 +89,7 @@ pub(crate) fn names<'a>() -> impl Iterator<Item = &'a str> {
 /// Encodes a member of the reference cluster as its ID in messages.
 #[must_use]
 pub fn encode_id(member: Member) -> u64 {
-    u64::from(member.node.0) + ID_STEP * u64::from(member.life)
+    u64::from(member.node.0) + ID_STEP * u64::from(member.incarnation)
 }
 
 /// What a primary promises beyond its replicas.

@@ -3,7 +3,7 @@
 //! The duties of `replicas` use only recorded answers, and need some seconds after each change of leader. The next round
 //! would begin sooner, and might repair the follower before it is judged.
 
-use super::Progress;
+use super::NodeProgress;
 use crate::Role;
 use history::NodeId;
 use std::collections::BTreeMap;
@@ -26,7 +26,7 @@ pub(super) struct Indexes(BTreeMap<NodeId, Index>);
 
 impl Indexes {
     /// Takes an answer of `node`. `peers` are the nodes that share its log.
-    pub(super) fn report(&mut self, node: NodeId, progress: Progress, peers: &[NodeId]) {
+    pub(super) fn report(&mut self, node: NodeId, progress: NodeProgress, peers: &[NodeId]) {
         let value = progress.commit.max(progress.applied);
         let index = self.0.entry(node).or_default();
         index.is_follower = progress.role == Role::Follower && value > 0;
@@ -69,7 +69,7 @@ mod tests {
             let answers = [(1, Role::Follower, of_follower), (0, Role::Leader, of_leader)];
             for (place, role, values) in answers {
                 for &applied in values {
-                    let progress = Progress { role, commit: 0, applied, last: 0 };
+                    let progress = NodeProgress { role, commit: 0, applied, last: 0 };
                     indexes.report(nodes[place], progress, &nodes);
                 }
             }

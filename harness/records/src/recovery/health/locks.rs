@@ -4,7 +4,7 @@
 //! Nothing here is a verdict: for a correct system, the wait ends when the key is served.
 
 use super::super::keys::keys_of;
-use super::super::{Attempt, Claim, Refusals, is_long_pause, time_between};
+use super::super::{Attempt, RecoveryClaim, Refusals, is_long_pause, time_between};
 use history::Nanos;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -56,7 +56,7 @@ impl Refused {
 
 impl Locks {
     /// `is_calm` says that no fault was in effect during the attempt.
-    pub(super) fn add(&mut self, attempt: &Attempt<'_>, is_calm: bool, claim: &Claim) {
+    pub(super) fn add(&mut self, attempt: &Attempt<'_>, is_calm: bool, claim: &RecoveryClaim) {
         self.calm_attempts += u64::from(is_calm);
         if attempt.is_ok() && !self.refused.is_empty() {
             for key in keys_of(attempt) {
@@ -106,7 +106,7 @@ impl Locks {
 
 #[cfg(test)]
 mod tests {
-    use crate::recovery::{Attempt, Claim, Input, LostTime, Recovery};
+    use crate::recovery::{Attempt, Input, LostTime, RecoveryClaim, RecoveryMonitor};
     use history::{Kind, Nanos};
     use serde_json::Value;
     use std::time::Duration;
@@ -119,8 +119,10 @@ mod tests {
     fn is_healthy(is_stated: bool, attempts: &[Attempts]) -> bool {
         let at = |second| Nanos(second * 1_000_000_000);
         let limit = Duration::from_secs(10);
-        let mut machine =
-            Recovery::new(Claim { limit, is_stated, ..Claim::default() }, LostTime::default());
+        let mut machine = RecoveryMonitor::new(
+            RecoveryClaim { limit, is_stated, ..RecoveryClaim::default() },
+            LostTime::default(),
+        );
 
         let end = attempts.iter().map(|(seconds, ..)| seconds.end).max().unwrap().max(6);
         for second in 0..end {

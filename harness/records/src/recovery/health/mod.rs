@@ -8,7 +8,7 @@ mod indexes;
 mod locks;
 
 use super::service::ServiceDuties;
-use super::{Access, Attempt, Claim, time_between};
+use super::{Access, Attempt, RecoveryClaim, time_between};
 use crate::Role;
 use history::{Nanos, NodeId};
 use indexes::Indexes;
@@ -24,7 +24,7 @@ const STANDSTILL_LIMIT: Duration = Duration::from_secs(5);
 
 /// A node's role and log indexes. The indexes are zero if the system reports none.
 #[derive(Clone, Copy, Debug)]
-pub struct Progress {
+pub struct NodeProgress {
     pub role: Role,
     pub commit: u64,
     pub applied: u64,
@@ -48,7 +48,7 @@ pub(super) struct Health {
     /// `None` without shards.
     pub(super) are_shards_settled: Option<bool>,
     pub(super) is_restored: bool,
-    statuses: BTreeMap<NodeId, Progress>,
+    statuses: BTreeMap<NodeId, NodeProgress>,
     /// For reads and other operations, if they ever succeeded: whether they have done so in this period.
     served: BTreeMap<Access, bool>,
     /// `None` until clients are served again.
@@ -72,7 +72,12 @@ impl Health {
         self.target = None;
     }
 
-    pub(super) fn set_status(&mut self, node: NodeId, progress: Option<Progress>, claim: &Claim) {
+    pub(super) fn set_status(
+        &mut self,
+        node: NodeId,
+        progress: Option<NodeProgress>,
+        claim: &RecoveryClaim,
+    ) {
         if let Some(progress) = progress
             && let Some(peers) = claim.kinds.iter().find(|nodes| nodes.contains(&node))
         {
@@ -82,7 +87,7 @@ impl Health {
         self.statuses.extend(progress.map(|progress| (node, progress)));
     }
 
-    pub(super) fn add(&mut self, attempt: &Attempt<'_>, is_in_period: bool, claim: &Claim) {
+    pub(super) fn add(&mut self, attempt: &Attempt<'_>, is_in_period: bool, claim: &RecoveryClaim) {
         self.locks.add(attempt, is_in_period, claim);
         if attempt.is_ok() {
             *self.served.entry(Access::new(attempt.f == "read")).or_default() |= is_in_period;
@@ -90,7 +95,7 @@ impl Health {
     }
 
     /// Sets the index that replicas must reach once clients are served again, and recomputes `is_restored`.
-    pub(super) fn update(&mut self, now: Nanos, claim: &Claim, service: &ServiceDuties) {
+    pub(super) fn update(&mut self, now: Nanos, claim: &RecoveryClaim, service: &ServiceDuties) {
         let replica_statuses = || claim.replicas.iter().map(|node| self.statuses.get(node));
         let commit = replica_statuses().flatten().map(|status| status.commit).max().unwrap_or(0);
         // After all nodes have restarted, their last status may be older than the first commit.
@@ -110,7 +115,7 @@ impl Health {
     }
 
     /// Returns whether every replica has applied the target. A system without indexes needs its usual roles instead.
-    fn has_caught_up(&self, now: Nanos, claim: &Claim) -> bool {
+    fn has_caught_up(&self, now: Nanos, claim: &RecoveryClaim) -> bool {
         let Some(target) = self.target else { return false };
         if target.index == 0 {
             let waited = time_between(target.since, now);
@@ -127,7 +132,7 @@ impl Health {
     }
 
     /// Returns whether clients are served as they were before the faults.
-    fn serves_again(&self, claim: &Claim, service: &ServiceDuties) -> bool {
+    fn serves_again(&self, claim: &RecoveryClaim, service: &ServiceDuties) -> bool {
         // `served` has reads and writes, if they ever succeeded, and says whether they did so in this period.
         let count = self.served.values().filter(|is_served| **is_served).count();
         // With shards, either kind is enough, because writes may queue behind the locks of reads for long.

@@ -5,7 +5,7 @@ use std::fmt;
 
 /// What a caller can tell about a [`Failure`] without reading its message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FailureKind {
+pub enum ErrorCategory {
     /// The user gave a name that does not exist, and may have misspelled it.
     UnknownName,
     /// Any other error.
@@ -19,7 +19,7 @@ pub struct Failure {
     /// The exit code.
     pub exit: Exit,
     /// The kind of the error.
-    pub kind: FailureKind,
+    pub kind: ErrorCategory,
     /// What went wrong.
     pub message: String,
     /// Lines of evidence, printed indented and otherwise unchanged.
@@ -44,7 +44,7 @@ impl Failure {
     fn new(exit: Exit, message: impl Into<String>) -> Self {
         Self {
             exit,
-            kind: FailureKind::Other,
+            kind: ErrorCategory::Other,
             message: message.into(),
             details: Vec::new(),
             hints: Vec::new(),
@@ -65,12 +65,12 @@ impl Failure {
 
     /// Creates an error for a misspelled name, such as ``argument `--tim` ``.
     pub fn unknown(name: &str) -> Self {
-        Self { kind: FailureKind::UnknownName, ..Self::usage(format!("unknown {name}")) }
+        Self { kind: ErrorCategory::UnknownName, ..Self::usage(format!("unknown {name}")) }
     }
 
     /// Returns whether [`Self::unknown`] created this error.
     pub fn is_unknown_name(&self) -> bool {
-        self.kind == FailureKind::UnknownName
+        self.kind == ErrorCategory::UnknownName
     }
 
     /// Adds lines of detail.

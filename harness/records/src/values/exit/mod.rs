@@ -5,7 +5,7 @@
 
 mod failure;
 
-pub use failure::{Failure, FailureKind, nearest};
+pub use failure::{ErrorCategory, Failure, nearest};
 
 use super::verdict::Verdict;
 use std::process::ExitCode;

@@ -70,7 +70,7 @@ pub(super) fn credentials(value: &str) -> Option<&str> {
 /// Returns the name and the values of a line of a settings file: `name = value`, `name: value` or `name value`.
 pub(super) fn line_settings(line: &str) -> Vec<(&str, &str)> {
     let line = line.trim_start_matches([' ', '\t', '-', '<']);
-    let line = line.strip_prefix("export ").unwrap_or(line);
+    let line = line.trim_prefix("export ");
     let after_name = line.trim_start_matches(|c: char| c.is_alphanumeric() || "-_.".contains(c));
     let name = &line[..line.len() - after_name.len()];
 

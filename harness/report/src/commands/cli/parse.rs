@@ -129,5 +129,5 @@ fn flag(text: &str) -> String {
 fn first_line(error: &clap::Error) -> String {
     let text = error.render().to_string();
     let line = text.lines().next().unwrap_or_default();
-    line.strip_prefix("error: ").unwrap_or(line).to_owned()
+    line.trim_prefix("error: ").to_owned()
 }

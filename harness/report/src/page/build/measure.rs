@@ -1,6 +1,6 @@
 //! Computes rate and latency over time from all operations of the history.
 
-use crate::page::clock::Clock;
+use crate::page::clock::AxisClock;
 use crate::page::content::Rate;
 use history::{Operation, Outcome};
 
@@ -9,7 +9,7 @@ const BUCKETS_LIMIT: u64 = 300;
 
 /// Counts outcomes and computes latency quantiles for each bucket, by completion time. Operations
 /// that never completed are left out.
-pub(super) fn rate(operations: &[Operation], clock: Clock, end: u64) -> Rate {
+pub(super) fn rate(operations: &[Operation], clock: AxisClock, end: u64) -> Rate {
     // Adding 1 keeps the width above zero, and the number of buckets within the limit.
     let bucket_width = end / BUCKETS_LIMIT + 1;
     let buckets = usize::try_from(end / bucket_width + 1).unwrap_or(usize::MAX);
@@ -42,7 +42,7 @@ pub(super) fn rate(operations: &[Operation], clock: Clock, end: u64) -> Rate {
 }
 
 /// Returns the idle periods that are longer than both a quarter of the run and two seconds.
-pub(super) fn gaps(operations: &[Operation], clock: Clock, end: u64) -> Vec<(u64, u64)> {
+pub(super) fn gaps(operations: &[Operation], clock: AxisClock, end: u64) -> Vec<(u64, u64)> {
     const TWO_SECONDS_MICROS: u64 = 2_000_000;
     let shortest = (end / 4).max(TWO_SECONDS_MICROS);
     let mut gaps = Vec::new();

@@ -14,7 +14,7 @@ mod work;
 
 use super::clock::micros;
 use super::content::{Fact, FileRow, Page, ViolationPanel};
-use super::load::Inputs;
+use super::load::PageInputs;
 use std::collections::BTreeSet;
 use verdict::judging::counts;
 use verdict::{Check, CheckName, Verdict, VerdictDocument, explanation};
@@ -25,7 +25,7 @@ const FORMAT: u32 = 1;
 const COUNTEREXAMPLE_LIMIT_BYTES: usize = 400_000;
 
 /// Builds the page of a run.
-pub(crate) fn page(inputs: &Inputs) -> Page {
+pub(crate) fn page(inputs: &PageInputs) -> Page {
     let workload = inputs.workload();
     let end = end(inputs);
     let clock = inputs.clock;
@@ -86,7 +86,7 @@ fn proof_indexes(violations: &[ViolationPanel]) -> BTreeSet<u64> {
 }
 
 /// Returns the counterexample file, unless it is too large for the page.
-fn embedded_counterexample(inputs: &Inputs) -> Option<String> {
+fn embedded_counterexample(inputs: &PageInputs) -> Option<String> {
     inputs.counterexample.clone().filter(|file| file.len() <= COUNTEREXAMPLE_LIMIT_BYTES)
 }
 
@@ -95,7 +95,7 @@ fn without_violations(check: &Check) -> Check {
 }
 
 /// Returns notes on what is missing from the page.
-fn notes(inputs: &Inputs, page: &Page, violations: usize) -> Vec<String> {
+fn notes(inputs: &PageInputs, page: &Page, violations: usize) -> Vec<String> {
     let mut notes = inputs.notes.clone();
     notes.extend(inputs.history.iter().flat_map(|history| history.warnings.iter().cloned()));
     if inputs.is_history_cut() {
@@ -113,7 +113,7 @@ fn notes(inputs: &Inputs, page: &Page, violations: usize) -> Vec<String> {
 }
 
 /// Returns the time of the last recorded event.
-fn end(inputs: &Inputs) -> u64 {
+fn end(inputs: &PageInputs) -> u64 {
     let clock = inputs.clock;
     let history = inputs.history.iter().flat_map(|history| {
         let faults =

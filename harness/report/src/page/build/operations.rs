@@ -3,7 +3,7 @@
 
 use super::sample::choose;
 use crate::drawing::describe;
-use crate::page::clock::Clock;
+use crate::page::clock::AxisClock;
 use crate::page::content::{Lane, Operations, Row};
 use crate::terminal::status::thousands;
 use history::{History, Operation, Outcome, Process};
@@ -27,7 +27,7 @@ pub(super) fn operations(
     history: &History,
     clients: &[Vec<u64>],
     proofs: &BTreeSet<u64>,
-    clock: Clock,
+    clock: AxisClock,
 ) -> Operations {
     let all = &history.operations;
     // For the position of each drawn operation, how many operations it stands for.
@@ -89,7 +89,7 @@ fn place(name: &str, places: &mut BTreeMap<String, usize>, names: &mut Vec<Strin
 fn lanes_of_clients<'a>(
     clients: &[Vec<u64>],
     all: impl Iterator<Item = &'a Operation>,
-    clock: Clock,
+    clock: AxisClock,
 ) -> (Vec<Lane>, BTreeMap<u64, usize>) {
     // `own` holds the lanes that belong to one client each.
     let mut own =
@@ -112,7 +112,7 @@ fn lanes_of_clients<'a>(
 /// Returns the lanes, and the index of the lane of each process. Beyond [`LANES_LIMIT`], processes share a lane anyway.
 fn lanes<'a>(
     mut all: impl Iterator<Item = &'a Operation>,
-    clock: Clock,
+    clock: AxisClock,
 ) -> (Vec<Lane>, BTreeMap<u64, usize>) {
     let mut lanes: Vec<Lane> = Vec::new();
     let mut free_from: Vec<u64> = Vec::new();
@@ -149,7 +149,7 @@ struct ProcessSpan {
 }
 
 /// Returns the span of each client process, the earliest first.
-fn process_spans(all: &mut dyn Iterator<Item = &Operation>, clock: Clock) -> Vec<ProcessSpan> {
+fn process_spans(all: &mut dyn Iterator<Item = &Operation>, clock: AxisClock) -> Vec<ProcessSpan> {
     let mut by_process: BTreeMap<u64, ProcessSpan> = BTreeMap::new();
     for operation in all {
         let Process::Client(process) = operation.process else { continue };
@@ -219,7 +219,7 @@ mod tests {
             operation(6, 2, 9, Some(12)),
         ];
 
-        let (lanes, lane_of) = lanes(all.iter(), Clock::default());
+        let (lanes, lane_of) = lanes(all.iter(), AxisClock::default());
         assert_eq!(lanes.len(), 2, "process 0 overlaps both others");
         assert_eq!(
             lanes[1].processes,
@@ -240,7 +240,7 @@ mod tests {
             operation(8, 4, 10, Some(12)),
         ];
         let clients = [vec![0, 4], vec![1, 3]];
-        let (lanes, lane_of) = lanes_of_clients(&clients, all.iter(), Clock::default());
+        let (lanes, lane_of) = lanes_of_clients(&clients, all.iter(), AxisClock::default());
 
         let processes = Vec::from_iter(lanes.into_iter().map(|lane| lane.processes));
         assert_eq!(
@@ -264,7 +264,7 @@ mod tests {
 
         // The proofs have the operations 31 and 43,999. The sample fills all 12,000 rows, and each row has a weight:
         // the number of operations that it stands for.
-        let chosen = choose(&all, &BTreeSet::from([2 * 31, 2 * 43_999]), Clock::default());
+        let chosen = choose(&all, &BTreeSet::from([2 * 31, 2 * 43_999]), AxisClock::default());
         assert_eq!((chosen.len(), chosen.values().sum()), (12_000, all.len()));
 
         // The proofs, their neighbours, the slow operations and the rare outcomes are all drawn.

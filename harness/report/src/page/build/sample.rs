@@ -4,7 +4,7 @@
 //! and error. Small groups are drawn completely, and large ones share the remaining rows. Each drawn operation has a
 //! weight, the number of operations that it stands for, so that the page can estimate the rate for any filter.
 
-use crate::page::clock::Clock;
+use crate::page::clock::AxisClock;
 use history::{Operation, Outcome};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +23,7 @@ const GROUPS_LIMIT: usize = 50;
 pub(super) fn choose(
     all: &[Operation],
     proofs: &BTreeSet<u64>,
-    clock: Clock,
+    clock: AxisClock,
 ) -> BTreeMap<usize, usize> {
     if all.len() <= ROWS_LIMIT {
         return (0..all.len()).map(|place| (place, 1)).collect();
@@ -48,7 +48,7 @@ fn neighbours(all: &[Operation], proofs: &BTreeSet<u64>) -> impl Iterator<Item =
 }
 
 /// Returns the positions of the slowest operation in each part of the history, and of the slowest overall.
-fn slowest(all: &[Operation], clock: Clock) -> Vec<usize> {
+fn slowest(all: &[Operation], clock: AxisClock) -> Vec<usize> {
     let latency = |operation: &Operation| match (&operation.outcome, clock.span(operation)) {
         (Outcome::Ok { .. }, (start, Some(end))) => end - start,
         _ => 0,

@@ -1,6 +1,6 @@
 //! Builds the time axis: phases, faults and the states of nodes.
 
-use crate::page::clock::{Clock, micros};
+use crate::page::clock::{AxisClock, micros};
 use crate::page::content::{FaultBand, NodeLane, PhaseBand, RoleInterval};
 use faults::{Receipt, Trigger};
 use history::{Event, Nanos, NodeId};
@@ -37,7 +37,7 @@ pub(super) fn faults(
     receipts: &[Receipt],
     observations: &[Observation],
     nemesis: &[Event],
-    clock: Clock,
+    clock: AxisClock,
 ) -> Vec<FaultBand> {
     let mut bands: BTreeMap<u64, FaultBand> = BTreeMap::new();
     for event in nemesis {
@@ -63,7 +63,7 @@ pub(super) fn faults(
     bands
 }
 
-fn from_event(id: u64, event: &Event, clock: Clock) -> FaultBand {
+fn from_event(id: u64, event: &Event, clock: AxisClock) -> FaultBand {
     let names = event.value.get("nodes").and_then(Value::as_array).map(Vec::as_slice);
     let names: Vec<&str> = names.unwrap_or_default().iter().filter_map(Value::as_str).collect();
     FaultBand {
@@ -79,7 +79,7 @@ fn from_event(id: u64, event: &Event, clock: Clock) -> FaultBand {
 }
 
 /// Converts a foreign nemesis event to a zero-length band. Other tools do not record which event ends which fault.
-fn from_foreign_event(event: &Event, clock: Clock) -> FaultBand {
+fn from_foreign_event(event: &Event, clock: AxisClock) -> FaultBand {
     let band = from_event(event.index, event, clock);
     let value =
         if event.value.is_null() { String::new() } else { history::value_text(&event.value) };

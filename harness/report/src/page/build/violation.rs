@@ -1,7 +1,7 @@
 //! Prepares the violations of a verdict document for the page.
 
 use crate::drawing::{Drawing, drawn_rows};
-use crate::page::clock::{Clock, micros};
+use crate::page::clock::{AxisClock, micros};
 use crate::page::content::{Arrow, FaultBand, ProofOperation, ViolationPanel};
 use history::{History, Operation};
 use records::values::text::label;
@@ -17,7 +17,7 @@ const MOMENT_MARGIN_MICROS: u64 = 250_000;
 pub(super) fn panels(
     verdict: &VerdictDocument,
     history: Option<&History>,
-    clock: Clock,
+    clock: AxisClock,
 ) -> Vec<ViolationPanel> {
     let all = history.map_or(&[][..], |history| &history.operations);
     let find = |index: u64| -> Option<&Operation> {

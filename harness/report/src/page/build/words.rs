@@ -3,9 +3,10 @@
 
 use crate::exhibits;
 use crate::page::content::{Fact, Page};
-use crate::page::load::Inputs;
-use crate::terminal::status::{count, thousands};
+use crate::page::load::PageInputs;
+use crate::terminal::status::thousands;
 use records::plan::{PROGRAMS, PlanRecord};
+use records::values::text::counted;
 use verdict::{Check, OutcomeCounts, Verdict};
 
 pub(super) fn fact(name: &str, value: impl ToString) -> Fact {
@@ -13,7 +14,7 @@ pub(super) fn fact(name: &str, value: impl ToString) -> Fact {
 }
 
 /// Returns the settings of the run.
-pub(super) fn facts(inputs: &Inputs, workload: &str) -> Vec<Fact> {
+pub(super) fn facts(inputs: &PageInputs, workload: &str) -> Vec<Fact> {
     let mut facts = Vec::new();
     if !workload.is_empty() {
         facts.push(fact("workload", workload));
@@ -31,7 +32,7 @@ pub(super) fn facts(inputs: &Inputs, workload: &str) -> Vec<Fact> {
 }
 
 /// Returns which system ran, on how many nodes, and where.
-fn cluster_facts(inputs: &Inputs, plan: &PlanRecord) -> Vec<Fact> {
+fn cluster_facts(inputs: &PageInputs, plan: &PlanRecord) -> Vec<Fact> {
     let mut facts = Vec::new();
     let mut system = match inputs.system.as_ref().filter(|name| **name != plan.system) {
         Some(name) => format!("{name} ({})", plan.system),
@@ -60,7 +61,7 @@ fn cluster_facts(inputs: &Inputs, plan: &PlanRecord) -> Vec<Fact> {
 }
 
 /// Returns the load, the faults, the seed and the settings of the nodes.
-fn test_facts(inputs: &Inputs, plan: &PlanRecord) -> Vec<Fact> {
+fn test_facts(inputs: &PageInputs, plan: &PlanRecord) -> Vec<Fact> {
     let mut facts = super::work::facts(inputs, plan);
     let faults = if plan.faults.is_empty() { "none".to_owned() } else { plan.faults.join(", ") };
     facts.push(fact("faults", faults));
@@ -115,7 +116,7 @@ fn recorded(page: &Page) -> String {
     let sum = |of: fn(&OutcomeCounts) -> u64| page.counts.values().map(of).sum::<u64>();
     format!(
         "Clients recorded {}: {} succeeded, {} failed, and {} may or may not have happened.",
-        count(sum(OutcomeCounts::total), "operation"),
+        counted(sum(OutcomeCounts::total), "operation"),
         thousands(sum(|counts| counts.ok)),
         thousands(sum(|counts| counts.fail)),
         thousands(sum(|counts| counts.info)),

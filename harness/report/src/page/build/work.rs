@@ -2,7 +2,7 @@
 
 use super::words::fact;
 use crate::page::content::Fact;
-use crate::page::load::Inputs;
+use crate::page::load::PageInputs;
 use crate::terminal::status::thousands;
 use history::Nanos;
 use records::event::Phase;
@@ -15,7 +15,7 @@ use std::ops::Range;
 const TOLERANCE: f64 = 0.05;
 
 /// Returns the figures of the work. Those that the run has not recorded are given as planned.
-pub(super) fn facts(inputs: &Inputs, plan: &PlanRecord) -> Vec<Fact> {
+pub(super) fn facts(inputs: &PageInputs, plan: &PlanRecord) -> Vec<Fact> {
     let operations = inputs.history.as_ref().map_or(&[][..], |history| &history.operations);
     let phase = work_phase(&inputs.observations);
     let seconds = phase.as_ref().map(|phase| phase.end.as_seconds() - phase.start.as_seconds());

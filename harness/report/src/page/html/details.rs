@@ -2,7 +2,7 @@
 
 use crate::exhibits::logged_errors;
 use crate::page::content::Page;
-use crate::page::load::Inputs;
+use crate::page::load::PageInputs;
 use crate::page::markup::{facts, paragraphs, position, prose, table};
 use crate::terminal::status::thousands;
 use faults::Receipt;
@@ -18,7 +18,7 @@ const GROWTH_ROWS_LIMIT: usize = 10;
 const ERROR_ROWS_LIMIT: usize = 30;
 
 /// Returns the table of the errors that the nodes logged and survived, or nothing if there are none.
-fn errors(inputs: &Inputs) -> Html {
+fn errors(inputs: &PageInputs) -> Html {
     let errors =
         inputs.folder.as_ref().map(|folder| logged_errors::read(folder, &inputs.observations));
     let errors = errors.unwrap_or_default();
@@ -41,7 +41,7 @@ fn errors(inputs: &Inputs) -> Html {
     }
 }
 
-pub(super) fn sections(page: &Page, inputs: &Inputs) -> Html {
+pub(super) fn sections(page: &Page, inputs: &PageInputs) -> Html {
     html! {
         (errors(inputs))
         (super::command_errors::section(&inputs.receipts))
@@ -79,7 +79,7 @@ fn omitted(plan: &PlanRecord) -> Html {
 }
 
 /// Renders how many moments the faults struck, and how that grew. `None` if the nodes reached no moment.
-fn moments(inputs: &Inputs) -> Option<Html> {
+fn moments(inputs: &PageInputs) -> Option<Html> {
     let moments = inputs.verdict.as_ref()?.moments().filter(|moments| moments.seen > 0)?;
     let never = moments.seen.saturating_sub(moments.struck);
     let named = moments.never_struck.len();

@@ -5,11 +5,11 @@ use crate::drawing::{Bar, Unit};
 use crate::exchanges;
 use crate::exhibits::{self, Exhibit};
 use crate::page::content::{Page, ProofOperation, ViolationPanel};
-use crate::page::load::Inputs;
+use crate::page::load::PageInputs;
 use crate::page::markup::{badge, paragraphs, position, prose, table};
-use crate::terminal::status::{count, thousands};
+use crate::terminal::status::thousands;
 use maud::{Html, html};
-use records::values::text::{label, printable};
+use records::values::text::{counted, label, printable};
 use std::collections::BTreeSet;
 use verdict::explanation::{LevelTable, Origin, ShownChecks};
 use verdict::{Check, Explanation};
@@ -18,7 +18,7 @@ use verdict::{Check, Explanation};
 const UNDECIDED_LIMIT: usize = 20;
 
 /// Renders the headline with the first violation, or with the summary if there is none.
-pub(super) fn first_screen(page: &Page, inputs: &Inputs) -> Html {
+pub(super) fn first_screen(page: &Page, inputs: &PageInputs) -> Html {
     let commands = &inputs.commands();
     let (id, content) = match page.violations.first() {
         Some(violation) => ("violation", proof(0, violation, page.unit)),
@@ -177,7 +177,7 @@ pub(super) fn others(page: &Page) -> Html {
     html! {
         @if !others.is_empty() {
             section id="others" {
-                h2 { (count(others.len() as u64, "more violation")) }
+                h2 { (counted(others.len() as u64, "more violation")) }
                 @for (number, violation) in others {
                     details id={ "violation-" (number + 1) } {
                         summary { (printable(&violation.explanation.headline)) }
@@ -227,7 +227,7 @@ fn proof(number: usize, violation: &ViolationPanel, unit: Unit) -> Html {
 /// Returns the caption of a drawing: each sentence of the legend that applies to it.
 fn caption(violation: &ViolationPanel) -> String {
     let drawing = &violation.drawing;
-    let size = count((drawing.bars.len() + drawing.omitted) as u64, drawing.noun);
+    let size = counted((drawing.bars.len() + drawing.omitted) as u64, drawing.noun);
     let size = format!("Only the first of the proof's {size} are drawn.");
     let legend = drawing.mark_legend();
     let has_bars_outside_cycle =

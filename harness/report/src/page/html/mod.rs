@@ -15,7 +15,7 @@ mod shards;
 use super::build::timeline;
 use super::clock::micros;
 use super::content::Page;
-use super::load::Inputs;
+use super::load::PageInputs;
 use super::logs::Excerpt;
 use super::markdown::markdown;
 use super::markup::{document, paragraphs};
@@ -42,14 +42,14 @@ const SCRIPTS: [&str; 13] = [
 ];
 
 /// Renders the whole document.
-pub(crate) fn html(inputs: &Inputs, page: &Page) -> String {
+pub(crate) fn html(inputs: &PageInputs, page: &Page) -> String {
     let title = format!("{} · {}", page.title, page.run);
     let logs = Excerpt::load(inputs, page);
     document(&title, body(page, &logs, inputs), Some(data(inputs, page, &logs)), &SCRIPTS.concat())
 }
 
 /// Renders everything that can be read without scripts.
-pub(super) fn body(page: &Page, logs: &Excerpt, inputs: &Inputs) -> Html {
+pub(super) fn body(page: &Page, logs: &Excerpt, inputs: &PageInputs) -> Html {
     let folder = inputs.folder.as_ref();
     html! {
         main {
@@ -76,7 +76,7 @@ pub(super) fn body(page: &Page, logs: &Excerpt, inputs: &Inputs) -> Html {
 
 /// Returns the data for the scripts. All text is made printable, except the Markdown and the counterexample
 /// that the page exports.
-fn data(inputs: &Inputs, page: &Page, logs: &Excerpt) -> Value {
+fn data(inputs: &PageInputs, page: &Page, logs: &Excerpt) -> Value {
     let mut data = json!(page);
     data["versions"] = timeline::versions(inputs.plan.as_ref(), &inputs.receipts);
     data["clients"] = inputs.clients().len().into();
@@ -94,7 +94,7 @@ fn data(inputs: &Inputs, page: &Page, logs: &Excerpt) -> Value {
 }
 
 /// Returns an object with the name of each node's kind.
-fn kinds_by_node(inputs: &Inputs) -> Value {
+fn kinds_by_node(inputs: &PageInputs) -> Value {
     let mut kinds = json!({});
     for planned in inputs.plan.iter().flat_map(|plan| &plan.kinds) {
         for node in &planned.kind.nodes {

@@ -1,7 +1,7 @@
 //! What the harness itself recorded, as lines to put between those of the logs.
 
 use crate::drawing::describe;
-use crate::page::Inputs;
+use crate::page::PageInputs;
 use crate::page::content::{FaultBand, Page, RoleInterval, ViolationPanel};
 use history::{History, Nanos, NodeId, Operation, Outcome};
 use records::values::text::{duration, printable};
@@ -70,7 +70,7 @@ pub(super) fn nanos(micros: u64) -> Nanos {
 }
 
 /// Returns all events in the order of their times. Of the operations, only those of the first violation are included.
-pub(crate) fn events(inputs: &Inputs, page: &Page) -> Vec<RunEvent> {
+pub(crate) fn events(inputs: &PageInputs, page: &Page) -> Vec<RunEvent> {
     let mut events: Vec<RunEvent> = page.faults.iter().flat_map(of_fault).collect();
     events.extend(roles(page));
     events.extend(
@@ -155,7 +155,7 @@ fn of_observation(time: Nanos, what: &Observed) -> Option<RunEvent> {
 }
 
 /// Reads what nodes and programs have stated. The check of the assertions reports a file that cannot be read.
-fn statements(inputs: &Inputs) -> Vec<Statement> {
+fn statements(inputs: &PageInputs) -> Vec<Statement> {
     let Some(folder) = &inputs.folder else { return Vec::new() };
     let read = LineFile::of_run(folder.assertions(), "assertions").read();
     read.present().map(|(statements, _)| statements).unwrap_or_default()

@@ -6,7 +6,7 @@
 use super::events::{EventKind, RunEvent, events, fault_text, nanos};
 use super::scan::{LINE_LIMIT_BYTES, LogScan, ShapeCount, ShapedLine};
 use crate::log_text::{BINARY, seconds, shown, without_timestamp};
-use crate::page::Inputs;
+use crate::page::PageInputs;
 use crate::page::content::Page;
 use faults::{Capability, Member, registry};
 use history::Nanos;
@@ -101,7 +101,7 @@ impl LogRow {
 
 impl Excerpt {
     /// Reads the logs of a run. A history from a file has none.
-    pub(in crate::page) fn load(inputs: &Inputs, page: &Page) -> Self {
+    pub(in crate::page) fn load(inputs: &PageInputs, page: &Page) -> Self {
         let Some(folder) = &inputs.folder else { return Self::default() };
         let mut excerpt = Self { scene: inputs.scene(), ..Self::default() };
         let window = excerpt.scene.as_ref().map(super::window);
@@ -131,7 +131,7 @@ impl Excerpt {
         let logs: Vec<_> = folder.logs().into_iter().filter(|log| log.path.is_file()).collect();
         let mut scans = Vec::new();
         for log in &logs {
-            let path = log.path.strip_prefix(folder.root()).unwrap_or(&log.path).display();
+            let path = log.path.trim_prefix(folder.root()).display();
             match LogScan::read(log, self.scene.as_ref()) {
                 Err(error) => self.problems.push(format!("{path} cannot be read: {error}.")),
                 Ok(scan) if scan.stamped_lines == 0 && scan.unstamped.is_empty() => {}
@@ -362,13 +362,13 @@ fn event_rows(events: Vec<RunEvent>) -> Vec<LogRow> {
 }
 
 /// Explains the numbers of the nodes that were replaced before `end`, if the system logs such numbers.
-fn legend(inputs: &Inputs, end: Nanos) -> Option<String> {
+fn legend(inputs: &PageInputs, end: Nanos) -> Option<String> {
     let id = built_in::find(&inputs.plan.as_ref()?.system)?.logged_id?;
     let last = inputs.receipts.iter().rfind(|receipt| {
         receipt.injected <= end && registry::needs(&receipt.fault, Capability::Membership)
     })?;
     let node = *last.nodes.first()?;
-    let [first_id, second_id] = [1, 2].map(|life| id(Member { node, life }));
+    let [first_id, second_id] = [1, 2].map(|incarnation| id(Member { node, incarnation }));
     Some(format!(
         "A replaced node logs under a new number: {node} as node {first_id}, then as {second_id}, and so on."
     ))

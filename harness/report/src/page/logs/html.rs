@@ -4,10 +4,9 @@ use super::events::EventKind;
 use super::excerpt::{Excerpt, LogRow, LogSummary};
 use crate::log_text::seconds;
 use crate::page::markup::{paragraphs, prose};
-use crate::terminal::status::count;
 use maud::{Html, html};
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
-use records::values::text::printable;
+use records::values::text::{counted, printable};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use verdict::explanation::Scene;
@@ -57,7 +56,7 @@ impl Excerpt {
             }
             (self.window_rows())
             p class="note" {
-                @if omitted > 0 { "The page leaves out " (count(omitted, "line")) " of this time. " }
+                @if omitted > 0 { "The page leaves out " (counted(omitted, "line")) " of this time. " }
                 code { "harness logs RUN --around violation" } " prints every line, and the other operations."
             }
         }
@@ -82,7 +81,7 @@ impl Excerpt {
         html! {
             details {
                 summary {
-                    (count(rows.len() as u64, "more line"))
+                    (counted(rows.len() as u64, "more line"))
                     @if !sources.is_empty() { " from " (printable(&sources.join(" "))) }
                 }
                 @for row in rows { (self.row(row)) }
@@ -125,7 +124,7 @@ impl Excerpt {
             }
             @for log in logs {
                 details open[first.as_ref() == Some(&log.name)] {
-                    summary { "The last " (count(log.unstamped.len() as u64, "line")) " of " (printable(&log.name)) }
+                    summary { "The last " (counted(log.unstamped.len() as u64, "line")) " of " (printable(&log.name)) }
                     div class="log" { @for line in &log.unstamped { p class="plain" { (line) } } }
                 }
             }

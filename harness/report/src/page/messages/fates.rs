@@ -5,7 +5,7 @@
 //! with the latest. The latest are reported, and a fate is unsure where the two pairings differ.
 
 use records::messages::Fate;
-use records::messages::ring::{MessageId, Record, Step};
+use records::messages::ring::{MessageId, RingRecord, RingStep};
 use std::collections::HashMap;
 
 /// A message whose content is not decoded yet. Times are on the run's clock.
@@ -28,11 +28,11 @@ pub(super) struct Records {
 }
 
 impl Records {
-    pub(super) fn add(&mut self, Record { step, from, id, time, content }: Record<'_>) {
+    pub(super) fn add(&mut self, RingRecord { step, from, id, time, content }: RingRecord<'_>) {
         let fate = match step {
-            Step::Delivered => Fate::Delivered,
-            Step::Dropped => Fate::Dropped,
-            Step::Sent => {
+            RingStep::Delivered => Fate::Delivered,
+            RingStep::Dropped => Fate::Dropped,
+            RingStep::Sent => {
                 let content = content.to_vec();
                 return self.sent.push(SentMessage {
                     time,

@@ -11,11 +11,11 @@ mod fates;
 mod tests;
 mod window;
 
-pub use window::{Focus, Recording, write_window};
+pub use window::{Focus, MessageRecording, write_window};
 
 use super::markup::paragraphs;
 use maud::{Html, html};
-use records::messages::{Message, Window};
+use records::messages::{Message, MessageWindow};
 use records::{LineFile, Record, RunFolder, ValueReader};
 use serde_json::{Value, json};
 use std::fs;
@@ -35,7 +35,7 @@ pub(super) fn section(folder: Option<&RunFolder>) -> Html {
 
 /// Renders the whole lines of the file, and names the others.
 fn content(mut lines: ValueReader) -> Html {
-    let window = lines.header::<Window>();
+    let window = lines.header::<MessageWindow>();
     let messages = lines.values::<Message>();
     let problem = lines.damage().problem();
     html! {
@@ -48,7 +48,7 @@ fn content(mut lines: ValueReader) -> Html {
     }
 }
 
-fn diagram(window: &Window, messages: &[Message]) -> Html {
+fn diagram(window: &MessageWindow, messages: &[Message]) -> Html {
     html! {
         @if !messages.is_empty() {
             div class="toolbar" {

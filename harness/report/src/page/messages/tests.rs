@@ -1,9 +1,9 @@
 //! Cuts windows out of records that are written by hand. Times are in milliseconds.
 
 use super::fates::Records;
-use super::window::{Focus, Recording, cut, values_in};
-use records::messages::ring::{MessageId, Record, Step};
-use records::messages::{Content, Fate, Message, Window, numbers};
+use super::window::{Focus, MessageRecording, cut, values_in};
+use records::messages::ring::{MessageId, RingRecord, RingStep};
+use records::messages::{Content, Fate, Message, MessageWindow, numbers};
 use serde_json::json;
 
 const MS: u64 = 1_000_000;
@@ -23,12 +23,15 @@ fn describe(bytes: &[u8]) -> Content {
 /// Cuts the first 20 s, in which a partition holds the link from n1 to n2 from 100 to 200. The proof's value is 69.
 ///
 /// Each step is (time, what happened, receiver, text). Each gap in the records is (node, from, to), in nanoseconds.
-fn window(steps: &[(u64, Step, u16, &str)], gaps: &[(u16, u64, u64)]) -> (Window, Vec<Message>) {
+fn window(
+    steps: &[(u64, RingStep, u16, &str)],
+    gaps: &[(u16, u64, u64)],
+) -> (MessageWindow, Vec<Message>) {
     let mut records = Records::default();
     for &(time, step, to, text) in steps {
         let id = MessageId::new(to, text.as_bytes());
         let content = text.as_bytes();
-        records.add(Record { step, from: 3 - to, id, time: time * MS, content });
+        records.add(RingRecord { step, from: 3 - to, id, time: time * MS, content });
     }
     let receipt = json!({
         "id": 1, "fault": "partition", "target": "leader", "nodes": ["n1"], "cut": [["n1", "n2"]],
@@ -42,25 +45,31 @@ fn window(steps: &[(u64, Step, u16, &str)], gaps: &[(u16, u64, u64)]) -> (Window
         values: vec!["69".to_owned()],
         receipts: vec![serde_json::from_value(receipt).unwrap()],
     };
-    let recording =
-        Recording { nodes: 2, origin: 0, now: history::Nanos(30_000 * MS), describe, names: None };
+    let recording = MessageRecording {
+        nodes: 2,
+        origin: 0,
+        now: history::Nanos(30_000 * MS),
+        describe,
+        names: None,
+    };
     cut(records, gaps, 30_000 * MS, recording, &focus)
 }
 
 #[test]
 fn messages_get_only_the_fates_that_were_observed() {
-    use {Fate::*, Step::Sent};
+    use Fate::*;
+    use RingStep::Sent;
     let steps = [
         (10, Sent, 2, "write 69?"),
-        (11, Step::Delivered, 2, "write 69?"),
+        (11, RingStep::Delivered, 2, "write 69?"),
         (110, Sent, 1, "yes"),
         (120, Sent, 2, "late"),
-        (201, Step::Delivered, 2, "late"),
+        (201, RingStep::Delivered, 2, "late"),
         (130, Sent, 2, "full"),
-        (140, Step::Dropped, 2, "full"),
+        (140, RingStep::Dropped, 2, "full"),
         (300, Sent, 2, "twin"),
         (310, Sent, 2, "twin"),
-        (311, Step::Delivered, 2, "twin"),
+        (311, RingStep::Delivered, 2, "twin"),
         (600, Sent, 2, "in the gap"),
     ];
 
@@ -94,8 +103,8 @@ fn messages_get_only_the_fates_that_were_observed() {
 #[test]
 fn many_messages_are_cut_to_those_with_the_value_and_those_near_the_failure() {
     let long = format!("{} 69 end", "other 1 ".repeat(100));
-    let mut steps = vec![(0, Step::Sent, 2, &*long)];
-    steps.extend((1..=20_000).map(|time| (time, Step::Sent, 2, "noise")));
+    let mut steps = vec![(0, RingStep::Sent, 2, &*long)];
+    steps.extend((1..=20_000).map(|time| (time, RingStep::Sent, 2, "noise")));
 
     let (window, messages) = window(&steps, &[]);
     // The first message has the value 69, so it is kept, and shortened around that value.
@@ -113,7 +122,7 @@ fn many_messages_are_cut_to_those_with_the_value_and_those_near_the_failure() {
 #[test]
 fn messages_cannot_close_the_element_of_their_data() {
     // `##[` would start a workflow command of GitHub if the page were printed.
-    let (window, messages) = window(&[(1, Step::Sent, 2, "</script>##[x]")], &[]);
+    let (window, messages) = window(&[(1, RingStep::Sent, 2, "</script>##[x]")], &[]);
     let page = super::diagram(&window, &messages).into_string();
     assert!(page.contains(r"\u003c/script>\u0023\u0023[x]"), "{page}");
 }

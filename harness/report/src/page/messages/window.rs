@@ -5,7 +5,7 @@ use super::fates::{Records, SentMessage};
 use crate::terminal::status::thousands;
 use faults::Receipt;
 use history::{Nanos, NodeId};
-use records::messages::{Content, Fate, Message, SERVICES, Window, numbers, ring};
+use records::messages::{Content, Fate, Message, MessageWindow, SERVICES, numbers, ring};
 use records::{ResultsError, RunFolder, write_text};
 use serde_json::json;
 use verdict::explanation::Scene;
@@ -31,7 +31,7 @@ const FOLLOWED: usize = 3;
 
 /// How the messages of a run were recorded.
 #[derive(Clone, Copy, Debug)]
-pub struct Recording {
+pub struct MessageRecording {
     pub nodes: u16,
     /// The machine's time at the start of the run.
     pub origin: u64,
@@ -58,7 +58,7 @@ pub struct Focus {
 /// Writes `messages.jsonl` from the rings.
 pub fn write_window(
     folder: &RunFolder,
-    recording: Recording,
+    recording: MessageRecording,
     focus: &Focus,
 ) -> Result<(), ResultsError> {
     let searched = focus.from.saturating_sub(SEARCH)..=focus.to() + SEARCH;
@@ -71,7 +71,7 @@ pub fn write_window(
         let missing = ring::read(&folder.node_ring(NodeId(node)), |record| {
             let time = since_start(record.time);
             if searched.contains(&time) {
-                records.add(ring::Record { time, ..record });
+                records.add(ring::RingRecord { time, ..record });
             }
         });
         gaps.extend(
@@ -168,9 +168,9 @@ pub(super) fn cut(
     records: Records,
     gaps: &[(u16, u64, u64)],
     end: u64,
-    recording: Recording,
+    recording: MessageRecording,
     focus: &Focus,
-) -> (Window, Vec<Message>) {
+) -> (MessageWindow, Vec<Message>) {
     let mut sent = records.pair();
     sent.retain(|message| (focus.from..=focus.to()).contains(&message.time));
     let mut messages = decode(&sent, gaps, end, recording, focus);
@@ -179,7 +179,7 @@ pub(super) fn cut(
 
     let mut notes = notes(focus, gaps, sent.len(), messages.len());
     notes.extend(recording.names.map(|names| format!("Lanes have the report's names: {names}.")));
-    let window = Window {
+    let window = MessageWindow {
         // This field is the format version.
         messages: 1,
         nodes: recording.nodes,
@@ -199,7 +199,7 @@ fn decode(
     sent: &[SentMessage],
     gaps: &[(u16, u64, u64)],
     end: u64,
-    recording: Recording,
+    recording: MessageRecording,
     focus: &Focus,
 ) -> Vec<Message> {
     let mut messages = Vec::new();

@@ -163,7 +163,8 @@ fn an_entry_covers_only_one_workload() {
 #[test]
 fn a_measured_cause_outlasts_its_run_and_changes_no_verdict() {
     let results = tempfile::tempdir().unwrap();
-    let start = |day| JournalWriter::create(results.path(), header(day, Shard::SINGLE)).unwrap();
+    let start =
+        |day| JournalWriter::create(results.path(), header(day, NightShard::SINGLE)).unwrap();
     let runs = vec![run(&[STALE], "partition"), run(&[STALE], "kill")];
 
     // A cause is measured on a run of the first night.
@@ -289,7 +290,7 @@ fn only_a_whole_night_gives_advice_about_listed_failures() {
     ] {
         let mut night = planned("", &known, six_runs(kinds));
         assert!(text(&night, earlier).contains(advice), "{advice}");
-        night.header.shard = Shard { number: 1, count: 2 };
+        night.header.shard = NightShard { number: 1, count: 2 };
         assert!(!text(&night, earlier).contains(advice), "{advice}");
     }
 

@@ -6,7 +6,7 @@ use super::*;
 ///
 /// `files` stands for the hash of the tested code. An empty `failure` means none.
 fn attempt(shards: &Path, day: u8, files: &str, failure: &str, has_ended: bool) {
-    let header = header(day, Shard { number: 1, count: 2 });
+    let header = header(day, NightShard { number: 1, count: 2 });
     let header = NightHeader { files: files.to_owned(), commit: None, ..header };
     let mut writer = JournalWriter::create(shards, header).unwrap();
     let run = if failure.is_empty() { record(Verdict::Valid, "") } else { failed(failure) };
@@ -46,7 +46,7 @@ fn a_merge_after_a_retry_replaces_the_first_merge_and_keeps_its_failure() {
     let [first, retried, other, results] = [(); 4].map(|()| tempfile::tempdir().unwrap());
     // Shard 1 fails on day 1, and passes its retry on day 3. Both merges share the attempt at shard 2.
     attempt(first.path(), 1, "", "lost", true);
-    JournalWriter::create(other.path(), header(2, Shard { number: 2, count: 2 })).unwrap();
+    JournalWriter::create(other.path(), header(2, NightShard { number: 2, count: 2 })).unwrap();
     attempt(retried.path(), 3, "", "", true);
 
     let merged = |shard: &Path| merge(&[shard.into(), other.path().into()], results.path(), true);
@@ -60,7 +60,7 @@ fn a_merge_after_a_retry_replaces_the_first_merge_and_keeps_its_failure() {
 #[test]
 fn a_retry_does_not_make_up_for_an_unreadable_attempt() {
     let [shards, results] = [(); 2].map(|()| tempfile::tempdir().unwrap());
-    let first = JournalWriter::create(shards.path(), header(1, Shard { number: 1, count: 2 }));
+    let first = JournalWriter::create(shards.path(), header(1, NightShard { number: 1, count: 2 }));
     std::fs::write(first.unwrap().journal.path(), "damaged\n").unwrap();
     attempt(shards.path(), 2, "", "", true);
 
@@ -73,7 +73,7 @@ fn a_retry_does_not_make_up_for_an_unreadable_attempt() {
 fn a_merge_does_not_replace_one_with_more_runs() {
     let [shards, other, results] = [(); 3].map(|()| tempfile::tempdir().unwrap());
     attempt(shards.path(), 1, "", "", true);
-    JournalWriter::create(other.path(), header(2, Shard { number: 2, count: 2 })).unwrap();
+    JournalWriter::create(other.path(), header(2, NightShard { number: 2, count: 2 })).unwrap();
 
     merge(&[shards.path().into(), other.path().into()], results.path(), true).unwrap();
     // This merge would replace the first, but lacks the run of shard 1.
@@ -85,7 +85,7 @@ fn a_merge_does_not_replace_one_with_more_runs() {
 fn merging_names_missing_shards_and_refuses_other_nights() {
     let shards = tempfile::tempdir().unwrap();
     let results = tempfile::tempdir().unwrap();
-    let shard = |number| header(1, Shard { number, count: 3 });
+    let shard = |number| header(1, NightShard { number, count: 3 });
     let merged = || merge(&[shards.path().to_owned()], results.path(), true);
 
     // Shard 1 ends, and shard 2 does not. Shard 3 has an empty journal, which counts as no attempt at all.
@@ -114,7 +114,7 @@ fn shards_of_different_commits_are_no_whole_night() {
         let shards = tempfile::tempdir().unwrap();
         let results = tempfile::tempdir().unwrap();
         // The first shard has the commit `c1`.
-        let [first, second] = [1, 2].map(|number| header(1, Shard { number, count: 2 }));
+        let [first, second] = [1, 2].map(|number| header(1, NightShard { number, count: 2 }));
         for header in [first, NightHeader { commit: commit.map(str::to_owned), ..second }] {
             JournalWriter::create(shards.path(), header).unwrap().append(JournalLine::End).unwrap();
         }
@@ -129,7 +129,8 @@ fn merging_joins_what_the_shards_have_learned() {
     let shards = tempfile::tempdir().unwrap();
     let results = tempfile::tempdir().unwrap();
     for (number, moment) in [(1, faults::Moment::Accept), (2, faults::Moment::Connect)] {
-        let writer = JournalWriter::create(shards.path(), header(1, Shard { number, count: 2 }));
+        let writer =
+            JournalWriter::create(shards.path(), header(1, NightShard { number, count: 2 }));
         let file = usual_shared_file(&writer.unwrap().journal.folder);
         update_shared(&file, "store", |catalog| catalog.count_state(&moment)).unwrap();
     }
@@ -145,13 +146,17 @@ fn merging_drops_no_failure_silently() {
     let shards = tempfile::tempdir().unwrap();
     let results = tempfile::tempdir().unwrap();
     // Two shards and a whole night, each with one failed run.
-    let folders = [Shard { number: 1, count: 2 }, Shard { number: 2, count: 2 }, Shard::SINGLE]
-        .map(|shard| {
-            let mut writer = JournalWriter::create(shards.path(), header(1, shard)).unwrap();
-            let id = RunId { repetition: shard.number as u64, combination: 0 };
-            writer.append(JournalLine::Run(Box::new(RunRecord { id, ..failed("") }))).unwrap();
-            writer.journal.folder
-        });
+    let folders = [
+        NightShard { number: 1, count: 2 },
+        NightShard { number: 2, count: 2 },
+        NightShard::SINGLE,
+    ]
+    .map(|shard| {
+        let mut writer = JournalWriter::create(shards.path(), header(1, shard)).unwrap();
+        let id = RunId { repetition: shard.number as u64, combination: 0 };
+        writer.append(JournalLine::Run(Box::new(RunRecord { id, ..failed("") }))).unwrap();
+        writer.journal.folder
+    });
 
     // Merges the first `count` of these folders into the same results.
     let merged = |count| merge(&folders[..count], results.path(), true);

@@ -13,7 +13,7 @@ use super::record::RunRecord;
 use super::rows::compared_nights;
 use super::summary::NightSummary;
 use super::{formats, html, plan_file::parse};
-use crate::args::Shard;
+use crate::args::NightShard;
 use crate::campaigns::batch::RunCommand;
 use crate::campaigns::nights::merge::merge;
 use records::values::seed::Seed;
@@ -23,7 +23,7 @@ use verdict::failures::{FailureKind, Finding, Gravity, Signature};
 use verdict::{Check, CheckName, Doubt, Subject, Verdict, VerdictDocument};
 
 /// Returns the header of a night that began on this `day` of January. Day 3 tests the commit `c3`.
-fn header(day: u8, shard: Shard) -> NightHeader {
+fn header(day: u8, shard: NightShard) -> NightHeader {
     let plan = parse("plan", "[[runs]]\nseeds = 4").unwrap();
     let started = format!("2026-01-0{day}T02:00:00.000Z");
     let commit = Some(format!("c{day}"));
@@ -80,7 +80,7 @@ fn night(day: u8, runs: Vec<RunRecord>) -> NightJournal {
     NightJournal {
         runs,
         has_ended: true,
-        ..NightJournal::new("night".into(), header(day, Shard::SINGLE))
+        ..NightJournal::new("night".into(), header(day, NightShard::SINGLE))
     }
 }
 
@@ -276,7 +276,7 @@ fn shards_share_all_runs_and_take_about_equally_long() {
     let plan = parse("plan", "[[runs]]\nseeds = 40\ntime = ['1s', '10s']").unwrap();
     for count in 1..=9 {
         let shards: Vec<Vec<RunId>> =
-            (1..=count).map(|number| plan.runs(Shard { number, count })).collect();
+            (1..=count).map(|number| plan.runs(NightShard { number, count })).collect();
         for runs in &shards {
             let seconds: u64 =
                 runs.iter().map(|run| plan.combinations[run.combination].time.as_secs()).sum();
@@ -286,7 +286,7 @@ fn shards_share_all_runs_and_take_about_equally_long() {
 
         let mut all = shards.concat();
         all.sort();
-        assert_eq!((all.len(), &all), (80, &plan.runs(Shard::SINGLE)));
+        assert_eq!((all.len(), &all), (80, &plan.runs(NightShard::SINGLE)));
     }
 }
 

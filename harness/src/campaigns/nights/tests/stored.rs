@@ -32,7 +32,7 @@ fn run_with_crash(detail: &str) -> Value {
 }
 
 /// Writes a journal of version 1 with 12 such runs.
-fn store(folder: &Path, shard: Shard, known: Value, run: &Value) {
+fn store(folder: &Path, shard: NightShard, known: Value, run: &Value) {
     let mut header = json!(header(1, shard));
     header["night"] = json!(1);
     header["plan"]["known"] = known;
@@ -48,7 +48,7 @@ fn store(folder: &Path, shard: Shard, known: Value, run: &Value) {
 
 fn loaded(run: &Value) -> NightJournal {
     let folder = tempfile::tempdir().unwrap();
-    store(folder.path(), Shard::SINGLE, json!({}), run);
+    store(folder.path(), NightShard::SINGLE, json!({}), run);
     let journal = NightJournal::read(folder.path()).unwrap();
     assert_eq!((journal.runs.len(), &journal.gaps), (12, &[].into()));
     journal
@@ -112,7 +112,7 @@ fn a_journal_of_version_1_is_merged() {
     let known = json!({SYMPTOM_ID: "bug 7", r#"["crash-1","cut","kill"]"#: "bug 8"});
     for number in [1, 2] {
         let folder = shards.path().join(number.to_string());
-        store(&folder, Shard { number, count: 2 }, known.clone(), &run_with_symptom());
+        store(&folder, NightShard { number, count: 2 }, known.clone(), &run_with_symptom());
     }
 
     let merged = merge(&[shards.path().to_owned()], results.path(), true).unwrap();

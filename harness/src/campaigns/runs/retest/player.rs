@@ -101,7 +101,8 @@ impl Player {
         let plan = &self.plans[run.root()];
         let folder =
             RunFolder::create(&self.results_of(run), "crash-state", &plan.workload, plan.seed)?;
-        let options = engine::Options { kept_states: Some(trials), ..engine::Options::default() };
+        let options =
+            engine::RunOptions { kept_states: Some(trials), ..engine::RunOptions::default() };
         engine::execute(plan, &folder, &options, Arc::new(NullSink), &self.signals).map(drop)
     }
 

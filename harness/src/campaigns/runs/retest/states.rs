@@ -11,8 +11,8 @@ use engine::crash_states::{KeptState, KeptStateTrials};
 use records::RunFolder;
 use records::crash_states::TrialResult;
 use records::values::exit::Exit;
+use records::values::text::counted;
 use report::terminal::announce;
-use report::terminal::status::count;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use verdict::failures::Finding;
@@ -65,7 +65,7 @@ fn try_states(player: &Player, runs: &[&RunFolder], failure: &Finding) -> Option
         counts.before = counts.before + FailureRate { failures, runs: restart.starts };
     }
     let starts = counts.planned_passes().div_ceil(states.len());
-    let amount = count(states.len() as u64, "crash state");
+    let amount = counted(states.len() as u64, "crash state");
     announce(false, "Starting", &format!("the server on {amount} of {}", failure.id()));
 
     let mut has_passed_all = true;
@@ -83,7 +83,7 @@ fn try_states(player: &Player, runs: &[&RunFolder], failure: &Finding) -> Option
             _ => announce(
                 false,
                 "State",
-                &format!("started {}", count(results.len() as u64, "time")),
+                &format!("started {}", counted(results.len() as u64, "time")),
             ),
         }
 

@@ -6,8 +6,7 @@ use super::counts::{RunCounts, StateCounts};
 use crate::campaigns::batch::FailureRate;
 use records::RunFolder;
 use records::values::duration;
-use records::values::text::{printable, shell_path};
-use report::terminal::status::count;
+use records::values::text::{counted, printable, shell_path};
 use report::terminal::style::{Style, escaped};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
@@ -41,13 +40,13 @@ impl Summary<'_> {
             add(word, &rates(answer.counts()), self.details(answer), answer.example.as_ref());
         }
         for OtherFailure { failure, runs, example } in &self.retest.also_found {
-            let runs = format!("in {}", count(*runs as u64, "run"));
+            let runs = format!("in {}", counted(*runs as u64, "run"));
             add("ALSO FOUND", &runs, vec![name(failure)], Some(example));
         }
 
         let gaps = self.retest.gaps.iter();
         lines.extend(gaps.map(|gap| style.labelled("Not tested", &printable(gap))));
-        let replays = count(self.replays() as u64, "replay");
+        let replays = counted(self.replays() as u64, "replay");
         lines.push(
             style.labelled("Played", &format!("{replays} in {}", duration::short(self.took))),
         );
@@ -142,7 +141,7 @@ fn rates(counts: &RunCounts) -> String {
     };
     match counts.undecided {
         0 => now,
-        runs => format!("{now}; {} undecided", count(runs as u64, "more run")),
+        runs => format!("{now}; {} undecided", counted(runs as u64, "more run")),
     }
 }
 
@@ -162,7 +161,7 @@ pub(super) fn progress(answer: &Answer) -> Option<String> {
         return None;
     }
     if own.failures == 0 {
-        let passes = count(own.passes as u64, "replay");
+        let passes = counted(own.passes as u64, "replay");
         return Some(format!(
             "these are runs of the shrunk schedule; the whole plan passed in {passes}"
         ));
@@ -200,7 +199,7 @@ fn obstacle(answer: &Answer) -> Option<String> {
         Obstacle::Shortfall(shortfall) => shortfall.to_owned(),
         Obstacle::NoWholePass(runs) => format!(
             "{} with this failure did not pass at full length; if another failure ends the replays, fix that first",
-            count(runs as u64, "run")
+            counted(runs as u64, "run")
         ),
     })
 }

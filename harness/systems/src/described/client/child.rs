@@ -2,7 +2,7 @@
 
 use super::protocol::{LINE_LIMIT_BYTES, quoted};
 use crate::ClientNotes;
-use crate::process::{ChildProcess, Program, Tail};
+use crate::process::{ChildProcess, OutputTail, Program};
 use nix::errno::Errno;
 use parking_lot::Mutex;
 use records::values::exit_status::ExitStatus;
@@ -51,7 +51,7 @@ pub(in crate::described) struct Process {
     read: Vec<u8>,
     pub(super) started: Instant,
     /// The tail of the process's standard error.
-    stderr_tail: Arc<Mutex<Tail>>,
+    stderr_tail: Arc<Mutex<OutputTail>>,
     /// The task that reads standard error. It ends when the pipe is closed.
     stderr_task: JoinHandle<()>,
 }
@@ -68,7 +68,7 @@ impl Process {
         let stdout = child.take_async_stdout()?;
         let stderr = child.take_async_stderr()?;
 
-        let stderr_tail = Arc::new(Mutex::new(Tail::new(STDERR_LIMIT_BYTES)));
+        let stderr_tail = Arc::new(Mutex::new(OutputTail::new(STDERR_LIMIT_BYTES)));
         let stderr_task =
             tokio::spawn(read_stderr(stderr, Arc::clone(&stderr_tail), Arc::clone(notes)));
 
@@ -224,7 +224,7 @@ impl Process {
 /// Records what a client writes to standard error until the pipe is closed.
 async fn read_stderr(
     mut stderr: ChildStderr,
-    stderr_tail: Arc<Mutex<Tail>>,
+    stderr_tail: Arc<Mutex<OutputTail>>,
     notes: Arc<dyn ClientNotes>,
 ) {
     let mut buffer = [0; 4096];

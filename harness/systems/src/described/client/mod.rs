@@ -29,9 +29,9 @@ pub(super) mod protocol;
 mod readiness;
 
 use super::repeats::{Repeater, RequestId};
-use super::request::{EndedRequest, ModelRequest, Request};
+use super::request::{ClientRequest, EndedRequest, ModelRequest};
 use crate::process::Program;
-use crate::{ClientNotes, ClientSettings, Finding, Route, patience};
+use crate::{ClientNotes, ClientSettings, ProtocolBreach, Route, patience};
 use child::{Process, Reply, UnsolicitedOutput};
 use history::NodeId;
 use protocol::{LINE_LIMIT_BYTES, quoted};
@@ -185,13 +185,18 @@ impl ChildClient {
 
     /// Creates a finding that says what the client did, with its last line on standard error and
     /// the request.
-    fn finding(&self, what: String, stderr_lines: Vec<String>, asked: Option<&str>) -> Finding {
+    fn finding(
+        &self,
+        what: String,
+        stderr_lines: Vec<String>,
+        asked: Option<&str>,
+    ) -> ProtocolBreach {
         let node = self.pinned.or(self.answered);
-        Finding { node, what, request: asked.map(quoted), stderr_lines, is_late: false }
+        ProtocolBreach { node, what, request: asked.map(quoted), stderr_lines, is_late: false }
     }
 
     /// Sends an operation to the process, as often as the repeater says.
-    async fn perform<R: Request>(
+    async fn perform<R: ClientRequest>(
         &mut self,
         operation: &R,
         deadline: Instant,
@@ -215,7 +220,7 @@ impl ChildClient {
     }
 
     /// Sends an operation to the process and waits for its answer. A process that breaks the protocol is ended.
-    async fn send<R: Request>(
+    async fn send<R: ClientRequest>(
         &mut self,
         operation: &R,
         id: &RequestId,
@@ -309,11 +314,11 @@ impl ChildClient {
 
     fn report_lateness(&self, conversation: &Conversation, what: String, asked: Option<&str>) {
         let finding = self.finding(what, conversation.process.stderr_lines(), asked);
-        self.notes.finding(Finding { is_late: true, ..finding });
+        self.notes.finding(ProtocolBreach { is_late: true, ..finding });
     }
 
     /// Returns the outcome that `line` reports, if it is a valid answer and nothing follows it.
-    fn parse_answer<R: Request>(
+    fn parse_answer<R: ClientRequest>(
         &mut self,
         line: &str,
         conversation: &mut Conversation,

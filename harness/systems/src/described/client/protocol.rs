@@ -29,7 +29,7 @@
 //!
 //! An answer in any other form proves nothing, even if parts of it can be understood.
 
-use crate::described::request::Request;
+use crate::described::request::ClientRequest;
 use history::{NodeId, parse_value, value_text};
 use parking_lot::Mutex;
 use records::values::secrets::{Secrets, masked};
@@ -128,7 +128,7 @@ pub(super) struct ClientAnswer<T> {
 ///
 /// # Errors
 /// Says why the answer is invalid, as a sentence fragment that follows the quoted line.
-pub(super) fn answer<R: Request>(
+pub(super) fn answer<R: ClientRequest>(
     line: &str,
     id: u64,
     operation: &R,

@@ -3,7 +3,7 @@
 use super::ChildClient;
 use crate::patience::{self, Patience};
 use crate::samples::client_settings;
-use crate::{ClientNotes, ClientSettings, Finding, NodeCommand, Route};
+use crate::{ClientNotes, ClientSettings, NodeCommand, ProtocolBreach, Route};
 use history::NodeId;
 use parking_lot::Mutex;
 use std::net::SocketAddr;
@@ -24,7 +24,7 @@ struct Notes {
 }
 
 impl ClientNotes for Notes {
-    fn finding(&self, finding: Finding) {
+    fn finding(&self, finding: ProtocolBreach) {
         self.findings.lock().push(finding.to_string());
     }
 

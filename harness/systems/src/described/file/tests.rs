@@ -6,6 +6,7 @@ use crate::described::ClientKind;
 use crate::described::command::Command;
 use faults::Capability;
 use faults::disk::Promises;
+use std::assert_matches;
 use std::path::Path;
 use std::time::Duration;
 
@@ -127,7 +128,7 @@ fn the_other_words_say_more() {
     ))
     .unwrap();
 
-    assert!(matches!(said.version, Version::Command(_)));
+    assert_matches!(said.version, Version::Command(_));
     assert_eq!(said.needs["node"], "its-package");
     assert!(said.main().stop.is_some() && said.main().probe.is_some());
     assert_eq!(said.main().environment["A"], "b");

@@ -18,7 +18,7 @@ use super::file::lifecycle::{NodeKeys, Ready};
 use super::template::{CERTIFICATES, SHARED};
 use super::values::Values;
 use super::variant::Variant;
-use crate::compose::{Container, Project};
+use crate::compose::{ComposeContainer, Project};
 use crate::described::protocol::HostNames;
 use crate::process::{self, CommandOutput, Program};
 use crate::{Account, NodeCommand, NodeSpec, OwnCommand, OwnPrograms, Workplace};
@@ -357,7 +357,7 @@ impl Lifecycle {
             {
                 of_node.clone()
             } else {
-                Container { service: service.to_owned(), replica: 1 }
+                ComposeContainer { service: service.to_owned(), replica: 1 }
             };
             // An unknown container gets an empty ID, which the engine refuses. Its name could hit a container of the user.
             let id = project.id(&container).unwrap_or_default();

@@ -6,17 +6,17 @@ use super::{
 };
 use crate::causes::advice::READ_LOGS;
 use crate::checks::{crash_states, promises};
-use crate::evidence::Evidence;
+use crate::evidence::RunEvidence;
 use crate::evidence::facts::Facts;
 use crate::{Check, Doubt, Verdict};
 use records::Observed;
 use records::plan::PlanRecord;
 
-pub(crate) fn check(evidence: &Evidence<'_>) -> Option<Check> {
+pub(crate) fn check(evidence: &RunEvidence<'_>) -> Option<Check> {
     let Some(plan) = evidence.plan else {
         return super::files::check_history(evidence.search?, evidence.facts.history);
     };
-    let Evidence { facts, watched, receipts, statements, is_halted, .. } = evidence;
+    let RunEvidence { facts, watched, receipts, statements, is_halted, .. } = evidence;
     let is_refuted = evidence.search.is_some_and(|search| search.verdict() == Verdict::Invalid);
     let conditions =
         Conditions::new(watched, receipts, Some(plan), evidence.properties(), is_refuted);
@@ -63,7 +63,7 @@ fn outsiders(facts: &Facts<'_>) -> Vec<Doubt> {
 
 /// Says so if the rounds waited for a recovery in vain. After a quiet period that a program has asked for, the lack of
 /// further faults says nothing about the system.
-fn stall(evidence: &Evidence<'_>, plan: &PlanRecord) -> Option<String> {
+fn stall(evidence: &RunEvidence<'_>, plan: &PlanRecord) -> Option<String> {
     let follows_all_faults =
         |end| evidence.facts.injections.iter().all(|fault| fault.start.as_seconds() <= end);
     if promises::quiet_until(evidence.statements).is_some_and(follows_all_faults) {

@@ -1,13 +1,14 @@
 //! The part of the check `coverage` about failovers: a partition that ends before the other nodes take over does not
 //! test what happens when they do.
 
-use super::{add_summary, counted};
+use super::add_summary;
 use crate::evidence::facts::{Facts, Injection};
 use crate::{Check, Doubt, Subject, Turn, VerdictDocument};
 use faults::{Receipt, class_name};
 use records::Role;
 use records::plan::PlanRecord;
 use records::values::duration::{short, text};
+use records::values::text::counted;
 use std::time::Duration;
 
 impl VerdictDocument {

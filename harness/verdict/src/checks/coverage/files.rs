@@ -2,9 +2,9 @@
 //!
 //! Each tool has its own names for faults and heals, so only the positions of the nemesis' events count.
 
-use super::counted;
 use crate::{Check, CheckName, Doubt, Subject, Verdict};
 use history::{History, Outcome};
+use records::values::text::counted;
 
 /// Fewer operations without a success at the end of a history are taken for chance.
 const LEAST_FAILURES: u64 = 20;
@@ -87,7 +87,8 @@ fn alternating_silence(periods: &[Period]) -> Option<String> {
     let long = periods.iter().filter(|period| period.ok + period.other >= LEAST_OF_PERIOD);
     let long = Vec::from_iter(long);
     let silent = long.iter().filter(|period| period.ok == 0).count();
-    let has_answers_in_a_row = long.windows(2).any(|pair| pair[0].ok > 0 && pair[1].ok > 0);
+    let has_answers_in_a_row =
+        long.array_windows().any(|[earlier, later]| earlier.ok > 0 && later.ok > 0);
     if silent == 0 || has_answers_in_a_row {
         return None;
     }

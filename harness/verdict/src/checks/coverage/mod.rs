@@ -23,9 +23,10 @@ pub(crate) use assembly::check;
 pub(crate) use classes::requested_classes;
 use conditions::Conditions;
 pub use moments::MomentCoverage;
+use records::values::text::counted;
 
 use crate::causes::advice::READ_LOGS;
-use crate::evidence::Evidence;
+use crate::evidence::RunEvidence;
 use crate::evidence::facts::{Facts, Injection, completed, ok_operations};
 use crate::{
     Check, CheckName, Coverage, Doubt, FaultCoverage, Mark, Overlap, Reason, Subject, Turn, Verdict,
@@ -34,7 +35,6 @@ use faults::class_name;
 use history::{Nanos, NodeId};
 use records::event::Phase;
 use records::recovery::{WaitRecord, time_between};
-use records::values::text::thousands;
 use records::{Counters, Observed};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -232,15 +232,6 @@ fn describe(facts: &Facts<'_>, work: &str) -> String {
     parts.join(" · ")
 }
 
-pub(super) fn counted(count: u64, noun: &str) -> String {
-    let ending = match count {
-        1 => "",
-        _ if noun.ends_with(['s', 'h', 'x']) => "es",
-        _ => "s",
-    };
-    format!("{} {noun}{ending}", thousands(count))
-}
-
 /// Counts the faults in words: `2 kills (including 1 orderly stop), 4 partitions, 1 more fault that had no visible effect`.
 fn describe_faults(facts: &Facts<'_>) -> String {
     let mut texts = Vec::new();
@@ -277,7 +268,7 @@ fn describe_forms(facts: &Facts<'_>, class: &str) -> String {
 }
 
 /// Returns the figures of the verdict document. A history from a file has none.
-pub(crate) fn figures(evidence: &Evidence<'_>) -> Coverage {
+pub(crate) fn figures(evidence: &RunEvidence<'_>) -> Coverage {
     match evidence.plan {
         Some(_) => measure(&evidence.watched, evidence.properties().reads),
         None => Coverage::default(),

@@ -1,7 +1,7 @@
 //! The parts of the check `coverage` about moments: those that a schedule names, and how many were struck.
 
 use crate::{Doubt, Subject, Turn, VerdictDocument};
-use faults::{Aim, Entry, Growth, Moment, MomentLog, Receipt};
+use faults::{Aim, CatalogGrowth, Entry, Moment, MomentLog, Receipt};
 use records::plan::PlanRecord;
 use serde::{Deserialize, Serialize};
 
@@ -21,7 +21,7 @@ pub struct MomentCoverage {
     pub never_struck: Vec<Moment>,
     /// The counts `seen` and `struck` after various `seconds`.
     #[cfg_attr(test, schemars(with = "Vec<serde_json::Value>"))]
-    pub growth: Vec<Growth>,
+    pub growth: Vec<CatalogGrowth>,
 }
 
 impl VerdictDocument {
@@ -66,7 +66,7 @@ pub(super) fn missed(plan: &PlanRecord, receipts: &[Receipt]) -> Vec<Doubt> {
 /// Counts the moments that were seen and struck. A crash state counts as a strike.
 pub(super) fn struck(log: &MomentLog) -> MomentCoverage {
     // The argument only dates the counts, and that time is not used here.
-    let Growth { seen, struck, .. } = log.catalog.size(0);
+    let CatalogGrowth { seen, struck, .. } = log.catalog.size(0);
     let never = log.catalog.iter().filter(|(_, record)| !record.is_tried());
     let never_struck = never.map(|(moment, _)| moment.clone()).take(NAMED_LIMIT).collect();
     MomentCoverage { seen, struck, never_struck, growth: log.growth.clone() }

@@ -2,7 +2,7 @@
 
 use super::conditions::Condition;
 use super::{Conditions, coverage_of, merged_spans, outages, overlaps_any, requested_classes};
-use crate::evidence::Evidence;
+use crate::evidence::RunEvidence;
 use crate::evidence::facts::{Facts, Injection};
 use crate::evidence::injection::injections;
 use crate::{Check, CheckName, Doubt, Subject, Turn, Verdict, VerdictDocument};
@@ -320,7 +320,7 @@ fn a_small_form_counts_in_its_class_as_in_the_report() {
 fn a_pass_says_how_close_it_came_to_its_seeded_bug() {
     let plan = PlanRecord { bug: Some("fig8".to_owned()), ..plan(&[]) };
     let history = history("kv", "15 write 1");
-    let evidence = Evidence { plan: Some(&plan), ..Evidence::of(Facts::of(&history)) };
+    let evidence = RunEvidence { plan: Some(&plan), ..RunEvidence::of(Facts::of(&history)) };
     // `reached` counts how often the code of the bug ran, and `triggered` how often it changed what a node did.
     for (reached, triggered, why) in [(0, 0, "not seen"), (5, 0, "never changed"), (5, 1, "harm")] {
         let mut pass = VerdictDocument::of("run", vec![Check::passed(CheckName::Coverage, "")]);
@@ -347,7 +347,7 @@ fn assemble(plan: &PlanRecord, operations: &str, receipts: &[Receipt], search: &
     let requested = &requested_classes(Some(plan), injections, observations);
     let facts = Facts { nodes: 3, requested, injections, observations, ..Facts::of(&history) };
     let evidence =
-        Evidence { plan: Some(plan), receipts, search: Some(search), ..Evidence::of(facts) };
+        RunEvidence { plan: Some(plan), receipts, search: Some(search), ..RunEvidence::of(facts) };
     super::check(&evidence).unwrap()
 }
 

@@ -4,7 +4,7 @@
 
 mod story;
 
-use crate::evidence::Evidence;
+use crate::evidence::RunEvidence;
 use crate::evidence::facts::Injection;
 use crate::explanation::effects;
 use crate::failures::Finding;
@@ -18,7 +18,7 @@ use records::values::text::and_more;
 use std::collections::BTreeSet;
 
 /// Returns the check, if some crash state was judged.
-pub(super) fn check(evidence: &Evidence<'_>) -> Option<Check> {
+pub(super) fn check(evidence: &RunEvidence<'_>) -> Option<Check> {
     let has_own_model = evidence.plan?.consistency == evidence.facts.history.header.consistency;
     let states = evidence.further.states.as_deref()?;
     let effects = effects(evidence.facts.injections, evidence.facts.observations);
@@ -26,7 +26,7 @@ pub(super) fn check(evidence: &Evidence<'_>) -> Option<Check> {
 }
 
 /// Returns the warnings of `coverage` for a run that meant to try crash states, and has judged none.
-pub(super) fn unjudged(evidence: &Evidence<'_>) -> Vec<String> {
+pub(super) fn unjudged(evidence: &RunEvidence<'_>) -> Vec<String> {
     let Some(states) = &evidence.further.states else { return Vec::new() };
     judge(states, true, &[]).err().unwrap_or_default()
 }

@@ -3,7 +3,7 @@
 //! [`RULES`] has a row for each limit, and `docs/reference/output.md` has the same table.
 
 use super::coverage::outages::never_synced;
-use crate::evidence::Evidence;
+use crate::evidence::RunEvidence;
 use crate::evidence::facts::{Facts, Injection};
 use crate::{Check, CheckName, Doubt, Durability, Reason};
 use faults::disk::Limitation;
@@ -163,16 +163,16 @@ enum Sign {
     Noted(Limit),
     /// A note of any call that only a simulated disk refuses.
     RefusedCall,
-    Found(fn(&Evidence<'_>, &Check) -> Option<Contact>),
+    Found(fn(&RunEvidence<'_>, &Check) -> Option<Contact>),
 }
 
 enum Effect {
     /// The limit may cause a later failure of these checks.
     Causes(fn(&Check) -> bool),
     /// Under this condition, `coverage` does not pass. The text says why.
-    Hides(fn(&Evidence<'_>) -> bool, &'static str),
+    Hides(fn(&RunEvidence<'_>) -> bool, &'static str),
     /// Like `Hides`, and the power losses have tested no more than kills.
-    HidesLoss(fn(&Evidence<'_>, &Contact) -> bool),
+    HidesLoss(fn(&RunEvidence<'_>, &Contact) -> bool),
 }
 
 /// An occasion on which a run touched a limit.
@@ -191,7 +191,7 @@ impl Contact {
 
 impl Sign {
     /// Returns each occasion on which the run touched the limit.
-    fn contacts(&self, evidence: &Evidence<'_>, check: &Check) -> Vec<Contact> {
+    fn contacts(&self, evidence: &RunEvidence<'_>, check: &Check) -> Vec<Contact> {
         if let Self::Found(find) = self {
             return Vec::from_iter(find(evidence, check));
         }
@@ -212,13 +212,13 @@ impl Sign {
 }
 
 /// Makes a result unknown if a limit may have caused its failure, or hidden one.
-pub(crate) fn qualify(check: Check, evidence: &Evidence<'_>) -> Check {
+pub(crate) fn qualify(check: Check, evidence: &RunEvidence<'_>) -> Check {
     RULES.iter().fold(check, |check, rule| rule.apply(check, evidence))
 }
 
 /// Adds a doubt for each process that the machine has killed, even if its node went on. If the node ended, the doubt
 /// replaces that crash.
-pub(super) fn doubt_kills(crashes: &mut Check, evidence: &Evidence<'_>) {
+pub(super) fn doubt_kills(crashes: &mut Check, evidence: &RunEvidence<'_>) {
     for note in &evidence.further.limits {
         let remedy = match note.limit {
             Limit::OutOfMemory => MORE_MEMORY,
@@ -232,7 +232,7 @@ pub(super) fn doubt_kills(crashes: &mut Check, evidence: &Evidence<'_>) {
 
 impl Rule {
     /// Gives the check a doubt if this rule's limit bears on it.
-    fn apply(&self, mut check: Check, evidence: &Evidence<'_>) -> Check {
+    fn apply(&self, mut check: Check, evidence: &RunEvidence<'_>) -> Check {
         let Some(text) = self.doubt(&check, evidence) else { return check };
         // If the limit may have hidden a loss, the power losses have tested no more than kills.
         if matches!(self.effect, Effect::HidesLoss(_))
@@ -250,7 +250,7 @@ impl Rule {
     }
 
     /// Says how this rule's limit may have caused the check's failure, or hidden a failure. `None` if it cannot have.
-    fn doubt(&self, check: &Check, evidence: &Evidence<'_>) -> Option<String> {
+    fn doubt(&self, check: &Check, evidence: &RunEvidence<'_>) -> Option<String> {
         let contacts = || self.sign.contacts(evidence, check).into_iter();
         match self.effect {
             Effect::Causes(can_fail) if !check.findings.is_empty() && can_fail(check) => {
@@ -286,7 +286,7 @@ pub fn can_fail_from_missing_file(check: &Check) -> bool {
         && check.reason() != Some(Reason::WrongData)
 }
 
-fn precedes_power_loss(evidence: &Evidence<'_>, contact: &Contact) -> bool {
+fn precedes_power_loss(evidence: &RunEvidence<'_>, contact: &Contact) -> bool {
     let follows = |fault: &Injection| {
         fault.fault == faults::class_name::POWER_LOSS
             && contact.time <= fault.start
@@ -296,7 +296,7 @@ fn precedes_power_loss(evidence: &Evidence<'_>, contact: &Contact) -> bool {
     evidence.further.states.is_some() || evidence.facts.injections.iter().any(follows)
 }
 
-fn has_network_faults(evidence: &Evidence<'_>) -> bool {
+fn has_network_faults(evidence: &RunEvidence<'_>) -> bool {
     evidence.facts.injections.iter().any(|fault| registry::needs(&fault.fault, Capability::Cut))
 }
 
@@ -323,12 +323,12 @@ fn first_crash<'a>(facts: &Facts<'a>) -> Option<Crash<'a>> {
 /// Finds a failed rename across devices in the log of the first crash.
 ///
 /// The node may have met the error long before it ended.
-fn cross_device_rename(evidence: &Evidence<'_>, _: &Check) -> Option<Contact> {
+fn cross_device_rename(evidence: &RunEvidence<'_>, _: &Check) -> Option<Contact> {
     Some(Contact::at(Nanos(0), cross_device::advice(first_crash(&evidence.facts)?.log)?))
 }
 
 /// Finds an error in the log of the first crash that a simulated disk may have caused.
-fn logged_refusal(evidence: &Evidence<'_>, _: &Check) -> Option<Contact> {
+fn logged_refusal(evidence: &RunEvidence<'_>, _: &Check) -> Option<Contact> {
     let log = first_crash(&evidence.facts)?.log;
     let error = fatal_error::find(log).map(|error| error.message);
     let text = (error.unwrap_or_default() + log.last()?).to_lowercase();
@@ -340,7 +340,7 @@ fn logged_refusal(evidence: &Evidence<'_>, _: &Check) -> Option<Contact> {
 /// Finds a clock drift before the first crash that the timers of the crashed node could not follow.
 ///
 /// Such a timer can also expire early after the heal, because it may have been set while the clock was ahead.
-fn fixed_timers(evidence: &Evidence<'_>, _: &Check) -> Option<Contact> {
+fn fixed_timers(evidence: &RunEvidence<'_>, _: &Check) -> Option<Contact> {
     let Crash { node, time, .. } = first_crash(&evidence.facts)?;
     let mut faults = evidence.facts.injections.iter();
     let drift = faults.find(|fault| fault.fixed_timers.contains(&node) && fault.began <= time)?;
@@ -352,7 +352,7 @@ fn fixed_timers(evidence: &Evidence<'_>, _: &Check) -> Option<Contact> {
 
 /// Finds a clock fault under which LeakSanitizer has replaced the exit status of the first crash. `restart_on` may list
 /// the status that the node had chosen.
-fn failed_leak_check(evidence: &Evidence<'_>, _: &Check) -> Option<Contact> {
+fn failed_leak_check(evidence: &RunEvidence<'_>, _: &Check) -> Option<Contact> {
     let Crash { node, log, .. } = first_crash(&evidence.facts)?;
     let mut faults = evidence.facts.injections.iter();
     let clock = faults
@@ -365,7 +365,7 @@ fn failed_leak_check(evidence: &Evidence<'_>, _: &Check) -> Option<Contact> {
 
 /// Finds an upgrade that had to kill its node, unless the system must survive kills anyway: the run asked for some, or
 /// it is a durable cluster.
-fn forced_stop(evidence: &Evidence<'_>, _: &Check) -> Option<Contact> {
+fn forced_stop(evidence: &RunEvidence<'_>, _: &Check) -> Option<Contact> {
     killed_in_upgrade(&evidence.facts, evidence.plan?.fault_budget.crash)
 }
 
@@ -397,7 +397,7 @@ fn killed_in_upgrade(facts: &Facts<'_>, crash_budget: usize) -> Option<Contact> 
 }
 
 /// Finds an error of the run about missing files.
-fn missing_files(evidence: &Evidence<'_>, _: &Check) -> Option<Contact> {
+fn missing_files(evidence: &RunEvidence<'_>, _: &Check) -> Option<Contact> {
     let errors = &evidence.further.run_errors;
     let lacks = errors.iter().any(|error| error.reason() == Some(Reason::MissingFiles));
     lacks.then(|| Contact::at(Nanos(0), "the machine lacked files"))
@@ -405,7 +405,7 @@ fn missing_files(evidence: &Evidence<'_>, _: &Check) -> Option<Contact> {
 
 /// Finds an illegal instruction that the kernel of an emulated machine has not noted. If a program handles the signal,
 /// only its log shows it.
-fn missing_instruction(evidence: &Evidence<'_>, check: &Check) -> Option<Contact> {
+fn missing_instruction(evidence: &RunEvidence<'_>, check: &Check) -> Option<Contact> {
     evidence.further.limits.iter().find(|note| note.limit == Limit::Emulated)?;
     let mut times = Vec::from_iter(first_logged(evidence, reports_illegal_instruction));
     let sigill = CrashKind::Exit(&RecordedStatus::Signal(libc::SIGILL));
@@ -433,7 +433,7 @@ fn reports_illegal_instruction(line: &str) -> bool {
 }
 
 /// Finds a replica of the built-in PostgreSQL that has missed more of the log than its primary keeps.
-fn removed_wal(evidence: &Evidence<'_>, check: &Check) -> Option<Contact> {
+fn removed_wal(evidence: &RunEvidence<'_>, check: &Check) -> Option<Contact> {
     let system = built_in::find(&evidence.plan?.system)?;
     if system.has_limited_wal { logged_wal_removal(evidence, check) } else { None }
 }
@@ -441,7 +441,7 @@ fn removed_wal(evidence: &Evidence<'_>, check: &Check) -> Option<Contact> {
 /// Finds a log line about a removed WAL segment.
 ///
 /// The replica stands still before it asks for the segment, so a line counts until the failed period ends.
-fn logged_wal_removal(evidence: &Evidence<'_>, check: &Check) -> Option<Contact> {
+fn logged_wal_removal(evidence: &RunEvidence<'_>, check: &Check) -> Option<Contact> {
     let logged = first_logged(evidence, |line| line.contains("has already been removed"))?;
     let end = check.details.period_seconds.map(|(_, end)| end);
     let text =
@@ -451,7 +451,7 @@ fn logged_wal_removal(evidence: &Evidence<'_>, check: &Check) -> Option<Contact>
 }
 
 /// Returns the earliest time at which any log may have got such a line.
-fn first_logged(evidence: &Evidence<'_>, is_wanted: fn(&str) -> bool) -> Option<Nanos> {
+fn first_logged(evidence: &RunEvidence<'_>, is_wanted: fn(&str) -> bool) -> Option<Nanos> {
     let first = |log: LogFile| {
         let mut reader = LogReader::open(&log, LINE_BYTES).ok()?;
         loop {

@@ -42,7 +42,7 @@ fn fault(class: &str) -> Injection {
 }
 
 /// Returns whether a crash and a wrong answer are excused.
-fn excused(evidence: &Evidence<'_>) -> [bool; 2] {
+fn excused(evidence: &RunEvidence<'_>) -> [bool; 2] {
     let checks = ["crashes", "linearizable"].map(|name| Check::new(name, Verdict::Invalid, ""));
     checks.map(|check| qualify(check, evidence).verdict() == Verdict::Unknown)
 }
@@ -83,7 +83,7 @@ fn a_limit_excuses_only_later_failures_that_it_can_cause() {
         let limits = note.as_slice().to_vec();
         let has_simulated_disks = note.is_some();
         let further = &FurtherRecords { limits, has_simulated_disks, ..Default::default() };
-        let evidence = Evidence { further, ..Evidence::of(facts) };
+        let evidence = RunEvidence { further, ..RunEvidence::of(facts) };
         assert_eq!(excused(&evidence), expected, "{note:?} {line}");
     }
 }
@@ -107,7 +107,7 @@ fn a_limit_withdraws_a_pass_if_it_has_weakened_a_fault() {
         let further = &FurtherRecords { limits: vec![note.clone()], ..Default::default() };
         let mut pass = Check::new("coverage", Verdict::Valid, "");
         pass.details.durability = Some(Durability::PowerLoss);
-        let check = qualify(pass, &Evidence { further, ..Evidence::of(facts) });
+        let check = qualify(pass, &RunEvidence { further, ..RunEvidence::of(facts) });
         assert_eq!(check.verdict(), verdict, "{note:?} {class}");
         assert_eq!(serde_json::json!(check)["durability"], durability, "{note:?} {class}");
     }
@@ -120,7 +120,7 @@ fn only_an_error_from_missing_files_excuses_a_crash() {
         let mut error = Check::of(CheckName::Run, Verdict::Error, "");
         error.set_reason(reason);
         let further = &FurtherRecords { run_errors: vec![error], ..Default::default() };
-        let evidence = Evidence { further, ..Evidence::of(Facts::of(&history)) };
+        let evidence = RunEvidence { further, ..RunEvidence::of(Facts::of(&history)) };
         assert_eq!(
             excused(&evidence),
             [reason.is_some(), false],
@@ -138,7 +138,7 @@ fn a_timer_that_could_not_follow_a_drift_accuses_no_node() {
         let fixed_timers = vec![NodeId(node)];
         let injections = &[Injection { fixed_timers, began: at(began), ..fault("clock") }];
         let facts = Facts { injections, observations, ..Facts::of(&history) };
-        assert_eq!(excused(&Evidence::of(facts)), [expected, false], "n{node} at {began}");
+        assert_eq!(excused(&RunEvidence::of(facts)), [expected, false], "n{node} at {began}");
     }
 }
 
@@ -182,7 +182,7 @@ fn a_removed_wal_segment_is_found_in_the_logs() {
     let root = tempfile::tempdir().unwrap();
     let folder = records::RunFolder::at(root.path());
     std::fs::create_dir_all(folder.node(NodeId(2))).unwrap();
-    let evidence = Evidence { folder: Some(&folder), ..Evidence::of(Facts::of(&history)) };
+    let evidence = RunEvidence { folder: Some(&folder), ..RunEvidence::of(Facts::of(&history)) };
     let check = Check::of(CheckName::Recovery, Verdict::Invalid, "");
 
     for (line, expected) in [
@@ -204,7 +204,7 @@ fn a_leak_check_that_fails_under_a_clock_fault_hides_the_exit_status() {
     for (class, is_excused) in [("clock", true), ("pause", false)] {
         let facts = Facts { observations, injections: &[fault(class)], ..Facts::of(&history) };
         assert_eq!(
-            excused(&Evidence::of(facts)),
+            excused(&RunEvidence::of(facts)),
             [is_excused, false],
             "only the crash can be excused, and never the wrong answer"
         );
@@ -237,7 +237,7 @@ fn a_kill_for_lack_of_memory_is_no_crash_even_after_one() {
         &FurtherRecords { limits: vec![note(Limit::OutOfMemory, 1, 9)], ..Default::default() };
 
     let mut check = crate::checks::crashes::crashes(&facts);
-    doubt_kills(&mut check, &Evidence { further, ..Evidence::of(facts) });
+    doubt_kills(&mut check, &RunEvidence { further, ..RunEvidence::of(facts) });
     assert_eq!(Vec::from_iter(check.findings.iter().map(|finding| finding.time)), [Some(at(5))]);
     assert_eq!(check.doubts.last().unwrap().remedy, MORE_MEMORY);
 }
@@ -253,7 +253,7 @@ fn a_kill_by_the_machine_is_a_doubt_although_the_node_went_on() {
     ] {
         let further = &FurtherRecords { limits: vec![note(limit, 1, 4)], ..Default::default() };
         let mut check = Check::passed(CheckName::Crashes, "");
-        doubt_kills(&mut check, &Evidence { further, ..Evidence::of(Facts::of(&history)) });
+        doubt_kills(&mut check, &RunEvidence { further, ..RunEvidence::of(Facts::of(&history)) });
         assert_eq!(check.verdict(), verdict, "{limit:?}");
     }
 }

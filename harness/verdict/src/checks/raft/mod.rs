@@ -31,10 +31,9 @@ pub use proof::RaftProof;
 pub(crate) use results::RuleCoverage;
 pub use rules::RaftRules;
 
-use super::coverage::counted;
 use crate::failures::{FailureKind, Finding, Gravity, Signature};
 use crate::{Check, CheckName, Doubt, RaftRule, Subject};
-use records::values::text::thousands;
+use records::values::text::{counted, thousands};
 use std::collections::BTreeMap;
 
 impl RaftRules {

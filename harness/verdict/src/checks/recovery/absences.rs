@@ -1,12 +1,12 @@
 //! Finds the faults that took a minority cleanly away, and what clients saw of the other nodes meanwhile.
 
 use super::replay;
-use crate::evidence::Evidence;
+use crate::evidence::RunEvidence;
 use crate::evidence::facts::{Course, Facts, Injection};
 use faults::{Link, Receipt, class_name};
 use history::{Kind, Nanos, NodeId, Operation};
 use records::plan::PlanRecord;
-use records::recovery::{Attempt, Claim, Wait, is_long_pause, time_between};
+use records::recovery::{Attempt, RecoveryClaim, Wait, is_long_pause, time_between};
 use records::{Observation, Observed, Role};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -49,14 +49,18 @@ pub(super) struct Finder<'a> {
     facts: &'a Facts<'a>,
     receipts: &'a [Receipt],
     plan: &'a PlanRecord,
-    claim: &'a Claim,
+    claim: &'a RecoveryClaim,
     /// Each node that began to lead, with the time. Empty if no probe tells the leader.
     leaders: Vec<(Nanos, NodeId)>,
 }
 
 impl<'a> Finder<'a> {
-    pub(super) fn new(evidence: &'a Evidence<'a>, plan: &'a PlanRecord, claim: &'a Claim) -> Self {
-        let Evidence { facts, watched, receipts, .. } = evidence;
+    pub(super) fn new(
+        evidence: &'a RunEvidence<'a>,
+        plan: &'a PlanRecord,
+        claim: &'a RecoveryClaim,
+    ) -> Self {
+        let RunEvidence { facts, watched, receipts, .. } = evidence;
         let leaders = if watched.has_leaders() { leaders(watched) } else { Vec::new() };
         Self { facts, receipts, plan, claim, leaders }
     }

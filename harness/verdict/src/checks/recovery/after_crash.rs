@@ -7,7 +7,7 @@ use super::{replay, stalls};
 use crate::evidence::facts::{Facts, completed};
 use history::{Kind, Nanos};
 use records::plan::PlanRecord;
-use records::recovery::{Claim, time_between};
+use records::recovery::{RecoveryClaim, time_between};
 use records::{Observation, Observed};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use std::time::Duration;
 pub(super) fn stays_silent(
     facts: &Facts<'_>,
     plan: &PlanRecord,
-    claim: &Claim,
+    claim: &RecoveryClaim,
     patience: Duration,
 ) -> bool {
     let crashes = Vec::from_iter(facts.observations.iter().filter_map(Observation::crash));

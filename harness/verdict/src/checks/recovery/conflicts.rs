@@ -6,7 +6,7 @@
 use super::replay;
 use crate::evidence::facts::{Facts, completed};
 use history::Kind;
-use records::recovery::{Claim, is_refusal, time_between};
+use records::recovery::{RecoveryClaim, is_refusal, time_between};
 use records::values::duration::short;
 use records::values::text::thousands;
 
@@ -14,7 +14,7 @@ use records::values::text::thousands;
 const LEAST_CONFLICTS: u64 = 20;
 
 /// Describes the first such time that lasted for the limit. Returns `None` if there is none.
-pub(super) fn describe(facts: &Facts<'_>, claim: &Claim) -> Option<String> {
+pub(super) fn describe(facts: &Facts<'_>, claim: &RecoveryClaim) -> Option<String> {
     // When the first conflict since the last successful change began, and the number of conflicts since.
     let mut streak = None;
     for operation in &facts.history.operations {

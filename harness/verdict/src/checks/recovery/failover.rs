@@ -8,7 +8,7 @@ use super::proof::doubt_of_load;
 use super::stalls::is_overcome_panic;
 use super::{after_crash, roll_call};
 use crate::causes::errors::ErrorCounts;
-use crate::evidence::Evidence;
+use crate::evidence::RunEvidence;
 use crate::evidence::facts::Facts;
 use crate::failures::{FailureKind, Finding};
 use crate::{Check, CheckName, Doubt, Reason, Subject, Turn, Verdict, Violation};
@@ -16,7 +16,7 @@ use faults::class_name;
 use history::{Kind, Nanos, NodeId};
 use records::event::Phase;
 use records::plan::PlanRecord;
-use records::recovery::{Claim, Refusals, Wait, is_redirect, time_between};
+use records::recovery::{RecoveryClaim, Refusals, Wait, is_redirect, time_between};
 use records::values::duration::short;
 use records::values::text::capitalized;
 use records::{ExitCause, Observed};
@@ -28,7 +28,7 @@ const FAILOVERS_PER_SILENCE: u32 = 3;
 const NO_FAILOVER_HINT: &str = "if no node of this system ever takes over from another, write `failover = \"none\"` in its file";
 
 /// Adds to the check of the calm periods what the absences of a minority have shown.
-pub(crate) fn add_to(mut check: Check, evidence: &Evidence<'_>, plan: &PlanRecord) -> Check {
+pub(crate) fn add_to(mut check: Check, evidence: &RunEvidence<'_>, plan: &PlanRecord) -> Check {
     // The client programs of old releases do not say which node was asked.
     let is_old = !evidence.facts.own_clients && evidence.facts.lacks_opening();
     if !plan.survives_some_loss() || is_old {
@@ -111,13 +111,13 @@ fn restarts_outside_faults(facts: &Facts<'_>) -> Vec<Nanos> {
 struct Review<'a> {
     facts: &'a Facts<'a>,
     plan: &'a PlanRecord,
-    claim: &'a Claim,
+    claim: &'a RecoveryClaim,
     finder: Finder<'a>,
     absences: Vec<Absence<'a>>,
 }
 
 impl<'a> Review<'a> {
-    fn new(evidence: &'a Evidence<'a>, plan: &'a PlanRecord, claim: &'a Claim) -> Self {
+    fn new(evidence: &'a RunEvidence<'a>, plan: &'a PlanRecord, claim: &'a RecoveryClaim) -> Self {
         let finder = Finder::new(evidence, plan, claim);
         Self { facts: &evidence.facts, plan, claim, absences: finder.absences(), finder }
     }

@@ -29,9 +29,12 @@ use history::{Nanos, NodeId};
 use records::Observed;
 use records::event::Phase;
 use records::plan::KindProfile;
-use records::recovery::{Access, Claim, Delay, Duty, Recovery, Service, Streak, time_between};
+use records::recovery::{
+    Access, Delay, Duty, RecoveryClaim, RecoveryMonitor, Service, Streak, time_between,
+};
 use records::shards::ShardRecord;
 use records::values::duration::short;
+use records::values::text::counted;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use workloads::Properties;
@@ -102,7 +105,7 @@ pub(super) fn recovery_of(
 }
 
 /// Returns the delays of the last calm period, including the services for which a client hung until the run ended.
-fn final_delays(facts: &Facts<'_>, machine: &Recovery) -> Vec<Delay> {
+fn final_delays(facts: &Facts<'_>, machine: &RecoveryMonitor) -> Vec<Delay> {
     // After the work, a node is asked until its limit has passed, even if its client then hangs.
     // A run that ended during the work never asked. Without recorded phases, all of the time counts.
     let end = facts.end();
@@ -126,9 +129,9 @@ fn final_delays(facts: &Facts<'_>, machine: &Recovery) -> Vec<Delay> {
 }
 
 /// Returns what the system must do to count as recovered.
-fn claim(facts: &Facts<'_>, properties: &Properties, kinds: &[KindProfile]) -> Claim {
+fn claim(facts: &Facts<'_>, properties: &Properties, kinds: &[KindProfile]) -> RecoveryClaim {
     let without_clients = KindProfile::without_clients(kinds);
-    Claim {
+    RecoveryClaim {
         limit: facts.recovery_limit,
         is_stated: facts.recovery_claimed,
         serving: (1..=facts.nodes)
@@ -148,7 +151,7 @@ fn claim(facts: &Facts<'_>, properties: &Properties, kinds: &[KindProfile]) -> C
 }
 
 /// Returns what must be seen to succeed after the last heal. A workload may be read-only or write-only.
-fn required(facts: &Facts<'_>, properties: &Properties, machine: &Recovery) -> Vec<Service> {
+fn required(facts: &Facts<'_>, properties: &Properties, machine: &RecoveryMonitor) -> Vec<Service> {
     let has_writes = facts.functions.iter().any(|f| !properties.reads.contains(f));
     let has_reads =
         facts.functions.iter().any(|f| properties.reads.contains(f) && !facts.may_wait(f));
@@ -168,7 +171,7 @@ fn required(facts: &Facts<'_>, properties: &Properties, machine: &Recovery) -> V
 ///
 /// The verdict is valid if there was no fault, or if every `required` service was seen to work in time. Otherwise it
 /// is unknown, and the message names the first gap in the evidence.
-fn last_period(facts: &Facts<'_>, machine: &Recovery, required: &[Service]) -> Check {
+fn last_period(facts: &Facts<'_>, machine: &RecoveryMonitor, required: &[Service]) -> Check {
     let doubted = |doubt| Check::doubted(CheckName::Recovery, doubt);
     let untested = |text: &str| doubted(Doubt::untested(Subject::Work, text, READ_LOGS));
 
@@ -207,7 +210,7 @@ fn last_period(facts: &Facts<'_>, machine: &Recovery, required: &[Service]) -> C
 /// Returns the first reason why the time after the last heal, at `healed`, does not prove a recovery.
 fn gap_in_evidence(
     facts: &Facts<'_>,
-    machine: &Recovery,
+    machine: &RecoveryMonitor,
     required: &[Service],
     healed: Nanos,
 ) -> Option<String> {
@@ -252,7 +255,7 @@ fn gap_in_evidence(
     Some(message)
 }
 
-fn failing_function(machine: &Recovery) -> Option<String> {
+fn failing_function(machine: &RecoveryMonitor) -> Option<String> {
     let (function, count) = machine.failing_function()?;
     Some(format!(
         "{function} worked before, but has since failed {count} times without a fault, and never succeeded"
@@ -265,7 +268,7 @@ fn unread_keys(facts: &Facts<'_>) -> Option<String> {
     reads.retain(|read| !facts.may_wait(&read.f));
     let f = &reads.first()?.f;
     let keys = BTreeSet::from_iter(reads.iter().map(|read| &read.key));
-    let keys = super::coverage::counted(keys.len() as u64, "key");
+    let keys = counted(keys.len() as u64, "key");
     Some(format!("every final {f} of {keys} failed"))
 }
 

@@ -3,12 +3,18 @@
 use crate::evidence::facts::{Facts, is_handover};
 use faults::Cause;
 use history::{Kind, Nanos, NodeId, Operation, Outcome};
-use records::recovery::{Attempt, Claim, Input, Recovery, Timeout, error_of_declined};
+use records::recovery::{
+    Attempt, Input, RecoveryClaim, RecoveryMonitor, Timeout, error_of_declined,
+};
 use records::shards::ShardRecord;
 use std::collections::BTreeMap;
 
 /// Returns the state machine after all events. Faults and observations come before operations of the same time.
-pub(super) fn replay(facts: &Facts<'_>, claim: Claim, shards: &[ShardRecord]) -> Recovery {
+pub(super) fn replay(
+    facts: &Facts<'_>,
+    claim: RecoveryClaim,
+    shards: &[ShardRecord],
+) -> RecoveryMonitor {
     let mut cluster_inputs = faults(facts);
     for observation in facts.observations {
         cluster_inputs.push((observation.time, Input::Observed(&observation.what)));
@@ -16,7 +22,7 @@ pub(super) fn replay(facts: &Facts<'_>, claim: Claim, shards: &[ShardRecord]) ->
     cluster_inputs.extend(shards.iter().map(|record| (record.time, Input::Shards(&record.what))));
     cluster_inputs.sort_by_key(|(time, _)| *time);
 
-    let mut machine = Recovery::new(claim, facts.lost_time());
+    let mut machine = RecoveryMonitor::new(claim, facts.lost_time());
     let mut cluster_inputs = cluster_inputs.into_iter().peekable();
     for (time, event) in operation_events(facts) {
         while let Some((earlier, input)) = cluster_inputs.next_if(|(other, _)| *other <= time) {

@@ -10,7 +10,7 @@ use crate::evidence::facts::Facts;
 use history::{Kind, Nanos, NodeId};
 use records::Role;
 use records::plan::PlanRecord;
-use records::recovery::Claim;
+use records::recovery::RecoveryClaim;
 use std::collections::BTreeSet;
 
 impl Check {
@@ -34,7 +34,7 @@ pub(super) fn note(
     check: &mut Check,
     watched: &Facts<'_>,
     plan: &PlanRecord,
-    claim: &Claim,
+    claim: &RecoveryClaim,
     finder: &Finder<'_>,
     absences: &[Absence<'_>],
 ) {

@@ -5,7 +5,9 @@ use crate::Reason;
 use crate::evidence::facts::{Facts, completed, ok_operations};
 use crate::failures::Finding;
 use history::{Nanos, Operation, Outcome};
-use records::recovery::{Access, CalmPeriod, Claim, Delay, Duty, Service, Wait, time_between};
+use records::recovery::{
+    Access, CalmPeriod, Delay, Duty, RecoveryClaim, Service, Wait, time_between,
+};
 use records::{Observation, Observed};
 use std::collections::BTreeSet;
 
@@ -133,7 +135,11 @@ fn outage<'a>(
 }
 
 /// Returns whether `seen` is a panic after which the same process still served a write. Its node is then not down.
-pub(super) fn is_overcome_panic(facts: &Facts<'_>, seen: &Observation, claim: &Claim) -> bool {
+pub(super) fn is_overcome_panic(
+    facts: &Facts<'_>,
+    seen: &Observation,
+    claim: &RecoveryClaim,
+) -> bool {
     let Observed::SurvivedPanic { node, .. } = seen.what else { return false };
     let mut later = facts.observations.iter().filter(|other| other.time > seen.time);
     let restart = later.find(|other| other.what == Observed::Ready { node });

@@ -10,6 +10,7 @@ use crate::{Check, CheckName, Doubt, Subject, Verdict};
 use faults::class_name;
 use records::plan::PlanRecord;
 use records::shards::{Contradiction, ShardComparison, ShardEvent, ShardRecord, groups};
+use records::values::text::counted;
 
 fn finding(contradiction: Contradiction, check: &Check) -> Finding {
     let (code, title) = match contradiction {
@@ -70,11 +71,11 @@ pub(crate) fn shards(records: &[ShardRecord], nodes: u16, is_halted: bool) -> Ch
         untested("no two replicas could be compared at the same index")
     } else {
         let counts = [
-            count(groups.len() as u64, "group"),
-            count(handovers, "handover"),
-            count(elections, "later election"),
-            count(agreements, "equal digest"),
-            count(while_prepared, "fault") + " between prepare and commit",
+            counted(groups.len() as u64, "group"),
+            counted(handovers, "handover"),
+            counted(elections, "later election"),
+            counted(agreements, "equal digest"),
+            counted(while_prepared, "fault") + " between prepare and commit",
         ];
         Check::passed(CheckName::Shards, counts.join(" · "))
     };
@@ -96,10 +97,6 @@ pub(crate) fn map_only_warning(plan: &PlanRecord) -> Option<String> {
     let parts: Vec<&str> = faults.chain(plan.relays.map(|_| "--relays")).collect();
     (!parts.is_empty())
         .then(|| format!("`{}` concerned only the group that keeps the map", parts.join("`, `")))
-}
-
-fn count(number: u64, noun: &str) -> String {
-    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
 #[cfg(test)]

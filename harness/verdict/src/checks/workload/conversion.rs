@@ -1,6 +1,6 @@
 //! Turns the judgement of a workload into a check.
 
-use super::super::coverage::{counted, overlapping};
+use super::super::coverage::overlapping;
 use super::replace_stop_reason;
 use crate::evidence::facts::{Facts, completed};
 use crate::{
@@ -9,6 +9,7 @@ use crate::{
 };
 use checker::{CheckResult, Halt};
 use history::{Operation, Order, Outcome};
+use records::values::text::counted;
 use std::collections::BTreeMap;
 use workloads::{Rule, Workload};
 

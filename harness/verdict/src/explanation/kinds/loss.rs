@@ -16,18 +16,18 @@ use records::{Observation, Observed};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-/// An inquiry goes on asking for a missing change. A shorter absence was not followed up.
+/// A read-back goes on asking for a missing change. A shorter absence was not followed up.
 const SHORTEST_ABSENCE_NANOS: u64 = 500_000_000;
 
 /// A time in which the healed cluster was asked for keys, through every node that serves.
-struct Inquiry {
+struct ReadBack {
     period: RangeInclusive<u64>,
     /// Whether the clients had stopped.
     is_final: bool,
 }
 
-impl Inquiry {
-    /// Returns the `operations` that lie within the inquiry. They are sorted by their starts.
+impl ReadBack {
+    /// Returns the `operations` that lie within the read-back. They are sorted by their starts.
     fn within<'a>(&self, operations: &[&'a Operation]) -> Vec<&'a Operation> {
         let first = operations.partition_point(|operation| operation.start < *self.period.start());
         let begun = operations[first..].iter().take_while(|read| self.period.contains(&read.start));
@@ -35,19 +35,19 @@ impl Inquiry {
     }
 }
 
-/// What the nodes answered for the key of a change in the last inquiry.
+/// What the nodes answered for the key of a change in the last read-back.
 struct LastAnswers<'a> {
     /// The nodes that answered a read.
     answering: BTreeSet<Option<NodeId>>,
     /// The wrong reads of each node since its last right answer. A node that ended with a right answer is absent.
     lacking: BTreeMap<Option<NodeId>, Vec<&'a Operation>>,
-    /// When the inquiry ended.
+    /// When the read-back ended.
     end: u64,
 }
 
 impl<'a> LastAnswers<'a> {
     /// `wrong` has the indexes of all answers that lack any change.
-    fn new(change: &MissedChange<'a>, last: Option<&Inquiry>, wrong: &BTreeSet<u64>) -> Self {
+    fn new(change: &MissedChange<'a>, last: Option<&ReadBack>, wrong: &BTreeSet<u64>) -> Self {
         let reads = last.map_or(Vec::new(), |last| last.within(&change.reads));
         let answering = BTreeSet::from_iter(reads.iter().map(|read| read.node));
         let end = last.map_or(0, |last| *last.period.end());
@@ -69,7 +69,7 @@ impl<'a> LastAnswers<'a> {
     }
 }
 
-/// What the inquiries have shown of one change.
+/// What the read-backs have shown of one change.
 struct Fate<'a> {
     /// The reads that prove a loss. Empty if there is none.
     absence: Vec<&'a Operation>,
@@ -82,8 +82,8 @@ pub(super) fn classify<'a>(
     history: &'a History,
     recording: &Recording<'_>,
 ) -> Vec<WrongAnswer<'a>> {
-    let inquiries = inquiries(recording);
-    let fates = fates(scan, &inquiries);
+    let read_backs = read_backs(recording);
+    let fates = fates(scan, &read_backs);
     let mut absent = scan.missed.iter().zip(&fates).filter(|(_, fate)| !fate.absence.is_empty());
     let repeat = |change: &MissedChange<'a>, miss: &Miss<'a>| {
         Repeat::find(miss.old_write?, change.made, miss.operation, recording.observations)
@@ -96,7 +96,7 @@ pub(super) fn classify<'a>(
     let is_settled =
         |fate: &Fate<'_>| !fate.absence.is_empty() || fate.last_answers.lacking.is_empty();
     let has_all_resting_keys =
-        !has_loss && fates.iter().all(is_settled) && has_asked_for_all(recording, &inquiries);
+        !has_loss && fates.iter().all(is_settled) && has_asked_for_all(recording, &read_backs);
 
     // A node that has lost its own copies also misses changes that the others still show.
     let mut forgetful = BTreeSet::new();
@@ -116,7 +116,7 @@ pub(super) fn classify<'a>(
                 _ if change.is_ambiguous => false,
                 Returned::AtSameNode => true,
                 Returned::AtOtherNode => {
-                    defers_to_others(change, operation, last_answers, &inquiries)
+                    defers_to_others(change, operation, last_answers, &read_backs)
                 }
                 Returned::Nowhere => false,
             };
@@ -165,14 +165,14 @@ fn origin<'a>(
 }
 
 /// Returns the fate of each missed change of the `scan`.
-fn fates<'a>(scan: &Scan<'a>, inquiries: &[Inquiry]) -> Vec<Fate<'a>> {
+fn fates<'a>(scan: &Scan<'a>, read_backs: &[ReadBack]) -> Vec<Fate<'a>> {
     let misses = scan.missed.iter().flat_map(|change| &change.misses);
     let wrong = BTreeSet::from_iter(misses.map(|miss| miss.operation.index));
     let fate = |change| {
-        let last_answers = LastAnswers::new(change, inquiries.last(), &wrong);
-        let mut absence = absence_from_cluster(change, inquiries);
+        let last_answers = LastAnswers::new(change, read_backs.last(), &wrong);
+        let mut absence = absence_from_cluster(change, read_backs);
         if absence.is_empty()
-            && let Some(last) = inquiries.last().filter(|last| last.is_final)
+            && let Some(last) = read_backs.last().filter(|last| last.is_final)
         {
             absence = absence_from_node(change, last, &last_answers);
         }
@@ -193,19 +193,19 @@ fn have_lasted(reads: &[&Operation]) -> bool {
     last.start.saturating_sub(end(first)) >= SHORTEST_ABSENCE_NANOS
 }
 
-/// Returns the reads of the first inquiry in which the change stayed away: all missed it, and their nodes never showed
+/// Returns the reads of the first read-back in which the change stayed away: all missed it, and their nodes never showed
 /// it again. Another node may show it after a further fault, if only some copies have lost it. Empty if there is none.
 fn absence_from_cluster<'a>(
     change: &MissedChange<'a>,
-    inquiries: &[Inquiry],
+    read_backs: &[ReadBack],
 ) -> Vec<&'a Operation> {
     let misses = missing_reads(change);
-    for inquiry in inquiries {
-        // `asked` holds the misses within this inquiry. They must be all of its reads of the key.
-        let asked = inquiry.within(&misses);
+    for read_back in read_backs {
+        // `asked` holds the misses within this read-back. They must be all of its reads of the key.
+        let asked = read_back.within(&misses);
         if !asked.is_empty()
-            && (inquiry.is_final || have_lasted(&asked))
-            && inquiry.within(&change.reads).len() == asked.len()
+            && (read_back.is_final || have_lasted(&asked))
+            && read_back.within(&change.reads).len() == asked.len()
             && !asked.iter().any(|miss| change.shows_again_at_node(miss))
         {
             return asked;
@@ -214,10 +214,10 @@ fn absence_from_cluster<'a>(
     Vec::new()
 }
 
-/// Returns the reads of the `last` inquiry through a node that lacked the change to the end. Empty if there is none.
+/// Returns the reads of the `last` read-back through a node that lacked the change to the end. Empty if there is none.
 fn absence_from_node<'a>(
     change: &MissedChange<'a>,
-    last: &Inquiry,
+    last: &ReadBack,
     answers: &LastAnswers<'_>,
 ) -> Vec<&'a Operation> {
     for (node, wrong_reads) in &answers.lacking {
@@ -237,7 +237,7 @@ fn defers_to_others(
     change: &MissedChange<'_>,
     miss: &Operation,
     last_answers: &LastAnswers<'_>,
-    inquiries: &[Inquiry],
+    read_backs: &[ReadBack],
 ) -> bool {
     if !last_answers.are_right_after(miss) || last_answers.answering.contains(&miss.node) {
         return false;
@@ -246,41 +246,42 @@ fn defers_to_others(
     // A node that lacked the change for long in a healed cluster did serve, and may have left the cluster since.
     let mut misses = missing_reads(change);
     misses.retain(|other| other.node == miss.node);
-    let asked = Vec::from_iter(inquiries.iter().flat_map(|inquiry| inquiry.within(&misses)));
+    let asked = Vec::from_iter(read_backs.iter().flat_map(|read_back| read_back.within(&misses)));
     !have_lasted(&asked)
 }
 
-/// Returns the inquiries during which no node was down for good. Such a node may hold a change that the others lack.
-fn inquiries(recording: &Recording<'_>) -> Vec<Inquiry> {
+/// Returns the read-backs during which no node was down for good. Such a node may hold a change that the others lack.
+fn read_backs(recording: &Recording<'_>) -> Vec<ReadBack> {
     let observations = recording.observations;
-    let mut inquiries = Vec::from_iter(observations.iter().filter_map(|seen| match seen.what {
+    let mut read_backs = Vec::from_iter(observations.iter().filter_map(|seen| match seen.what {
         Observed::Asked { from, is_final } => {
-            Some(Inquiry { period: from.0..=seen.time.0, is_final })
+            Some(ReadBack { period: from.0..=seen.time.0, is_final })
         }
         _ => None,
     }));
-    if inquiries.is_empty() && recording.injections.iter().all(|fault| fault.end.is_some()) {
-        inquiries.extend(final_reads(observations));
+    if read_backs.is_empty() && recording.injections.iter().all(|fault| fault.end.is_some()) {
+        read_backs.extend(final_reads(observations));
     }
     let whole_until = first_lasting_crash(observations).unwrap_or(u64::MAX);
-    inquiries.retain(|inquiry| *inquiry.period.end() <= whole_until);
-    inquiries
+    read_backs.retain(|read_back| *read_back.period.end() <= whole_until);
+    read_backs
 }
 
-/// Returns the final reads, which stand in for the inquiries of a run that has recorded none.
-fn final_reads(observations: &[Observation]) -> Option<Inquiry> {
+/// Returns the final reads, which stand in for the read-backs of a run that has recorded none.
+fn final_reads(observations: &[Observation]) -> Option<ReadBack> {
     let start_of = |phase| {
         let seen = observations.iter().find(|seen| seen.what == Observed::Phase { phase })?;
         Some(seen.time.0)
     };
     let period = start_of(Phase::FinalReads)?..=start_of(Phase::Stop)?;
-    Some(Inquiry { period, is_final: true })
+    Some(ReadBack { period, is_final: true })
 }
 
 /// Returns whether the whole cluster was asked for all resting keys at the end of the run.
-fn has_asked_for_all(recording: &Recording<'_>, inquiries: &[Inquiry]) -> bool {
+fn has_asked_for_all(recording: &Recording<'_>, read_backs: &[ReadBack]) -> bool {
     let is_final = |seen: &Observation| matches!(seen.what, Observed::Asked { is_final: true, .. });
-    recording.observations.iter().any(is_final) && inquiries.iter().any(|inquiry| inquiry.is_final)
+    recording.observations.iter().any(is_final)
+        && read_backs.iter().any(|read_back| read_back.is_final)
 }
 
 /// Returns the time of the first crash after which a node stayed down.

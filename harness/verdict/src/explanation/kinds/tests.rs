@@ -105,7 +105,7 @@ fn history(workload: &str, bugs: &[Bug], seed: u64) -> String {
     text
 }
 
-/// Returns the failures. `asked` has the inquiries, each with its steps and whether it is final.
+/// Returns the failures. `asked` has the read-backs, each with its steps and whether it is final.
 fn failures(history: &str, asked: &[(Range<u64>, bool)], late: Vec<LateSending>) -> Vec<Finding> {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, history).unwrap();
@@ -180,7 +180,7 @@ fn each_bug_gives_its_own_kind_and_no_other() {
 }
 
 /// Judges operations that follow each other after 300 ms, and that are written as `node function[@key] value`. A `?`
-/// after the value makes the outcome unknown. Brackets surround an inquiry, and braces the final one.
+/// after the value makes the outcome unknown. Brackets surround a read-back, and braces the final one.
 fn kinds_of_script(script: &str) -> String {
     kinds_in("kv", script)
 }
@@ -289,7 +289,7 @@ fn stale_reads_explain_an_illegal_order_only_if_it_needs_a_read() {
     let competing = "n1 write 1; n1 cas [1,3]?; n1 cas [1,2]; n2 cas [3,4]";
 
     for (script, expected) in [
-        // The stale read of x explains the doubt only if the run also had a final inquiry.
+        // The stale read of x explains the doubt only if the run also had a final read-back.
         (format!("{doubtful}; {stale}; {{n1 read@x 7}}"), "stale-read"),
         (format!("{doubtful}; {stale}"), "illegal-order stale-read"),
         // No stale read is proven.
@@ -372,7 +372,7 @@ fn a_loss_hides_no_invented_value() {
     assert_eq!(
         kinds_in("set", "n1 add 1; n1 read [9]"),
         "missed-write unwritten-state",
-        "without an inquiry, the missing 1 is not proven lost"
+        "without a read-back, the missing 1 is not proven lost"
     );
 
     // 1 is lost, and no set can hold 2 twice.

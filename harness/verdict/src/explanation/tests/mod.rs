@@ -274,7 +274,7 @@ fn times_replace_the_cases_of_a_proof() {
     );
 }
 
-/// Records that the operations from the third on were the last inquiry.
+/// Records that the operations from the third on were the last read-back.
 fn asked(mut input: CheckInput) -> CheckInput {
     let what = Observed::Asked { from: Nanos(20_000_000), is_final: true };
     input.observations.push(Observation { time: Nanos(40_000_000), what });

@@ -39,7 +39,7 @@ pub(super) fn add(recorded: &mut CheckInput, options: &CheckOptions) {
 }
 
 /// Returns when the final reads began, if every fault had been healed by then. In a run that `--fail-fast` has ended,
-/// they are the last inquiry.
+/// they are the last read-back.
 fn settled_since(recorded: &CheckInput) -> Option<Nanos> {
     let from = recorded.observations.iter().find_map(|observation| match observation.what {
         Observed::Phase { phase: Phase::FinalReads } => Some(observation.time),

@@ -273,7 +273,7 @@ fn value(word: Word<'_>, names: &mut Names) -> Option<ValueId> {
     if word.is_name {
         return Some(names.value(&Datum::Text(format!("\"{}\"", word.text).into())));
     }
-    let mut cursor = Cursor::new(word.text.strip_prefix('-').unwrap_or(word.text));
+    let mut cursor = Cursor::new(word.text.trim_prefix('-'));
     let magnitude = i64::try_from(cursor.natural()?).ok()?;
     let is_negative = word.text.starts_with('-');
     let is_minus_zero = is_negative && magnitude == 0;

@@ -2,7 +2,7 @@
 
 use super::super::absences::Finder;
 use super::{Run, claim, fault};
-use crate::evidence::Evidence;
+use crate::evidence::RunEvidence;
 use crate::evidence::facts::{Facts, Injection};
 use faults::Link;
 use history::NodeId;
@@ -18,7 +18,7 @@ fn is_served(fault: Injection, write: &'static str) -> bool {
     let led_by_n1 = (0..3).fold(Run::new(), |run, _| run.with(1..5, "write a ok"));
     let run = Run { injections: vec![fault], ..led_by_n1.with(6..7, write) };
     run.judge(|facts| {
-        let evidence = Evidence::of(Facts { nodes: 3, ..*facts });
+        let evidence = RunEvidence::of(Facts { nodes: 3, ..*facts });
         let claim = claim(&evidence.facts, &Properties::DEFAULT, &[]);
         Finder::new(&evidence, &plan, &claim).absences()[0].served_after.is_some()
     })
