@@ -56,14 +56,12 @@ pub use classes::*;
 pub use clock::Clocks;
 pub use entry::{Entry, LoadChange, LoadLimits, LoadMix, LoadWeights, Trigger};
 pub use environment::{
-    Administration, AppliedPlan, BackupMode, Backups, CpuShare, Environment, Handover, Member,
-    Members, Network, ObservedProcess, PowerEffect, PowerStep, ProcessState, ProcessUsage,
-    Processors, Receipt, RestoreOutcome, Shard, ShardMap, Shards, SnapshotTaken,
+    Administration, AppliedPlan, BackupMode, Backups, Cause, CommandCall, CommandStep, Commands,
+    CpuShare, Disturbance, Environment, Handover, Leaders, Member, Members, Network,
+    ObservedProcess, ObservedShutdown, ObservedVersion, PacketCounts, Packets, PowerEffect,
+    PowerStep, ProcessState, ProcessUsage, Processes, Processors, Receipt, RestoreOutcome, Run,
+    Shard, ShardMap, Shards, SnapshotTaken, Strike, Upgrades,
 };
-pub use environment::{Cause, ObservedShutdown, ObservedVersion, Strike, Upgrades};
-pub use environment::{CommandCall, CommandStep, Commands};
-pub use environment::{Disturbance, PacketCounts, Packets};
-pub use environment::{Leaders, Processes, Run};
 pub use error::{BoxFuture, EnvironmentError, TryFuture};
 pub use fault::{
     Budget, Capability, Claim, Class, Fault, FaultContext, FaultEvidence, Load, NodeKind,
@@ -79,8 +77,7 @@ pub use network::link::{
 pub use network::pace::{AcceptPolicy, FlapPeriod, Pace, SLOT};
 pub use network::shape::PartitionShape;
 pub use random::Random;
-pub use schedule::budget::Counting;
-pub use schedule::budget::UNCOUNTED_END;
+pub use schedule::budget::{Counting, UNCOUNTED_END};
 pub use schedule::settings::{Intensity, ScheduleError, ScheduleSettings};
 pub use schedule::{Round, Schedule};
 pub use target::{Target, minority, resolve};

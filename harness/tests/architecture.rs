@@ -79,7 +79,9 @@ fn shipped_lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
 }
 
 fn is_for_tests(path: &str) -> bool {
-    ["/tests", "/samples.rs", "engine/src/simulation/"].iter().any(|part| path.contains(part))
+    ["/tests", "_tests.rs", "/samples", "engine/src/simulation/"]
+        .iter()
+        .any(|part| path.contains(part))
 }
 
 /// Fails and lists every place where one of `words` appears in shipped code under the `folders`, which spaces separate.
@@ -172,6 +174,13 @@ fn the_mechanisms_know_no_scheduler() {
     let words =
         ["Nemesis", "Schedule", "Round", "Receipt", "faults::Entry", "registry", "class_name"];
     forbid("faults/mechanisms/src", &words, &[], "a mechanism only does what it is told");
+}
+
+#[test]
+fn the_engine_shows_nothing_but_its_report() {
+    let why = "the engine sends events, and its caller shows them";
+    let except = ["harness/engine/src/phases/judge.rs", "harness/engine/src/phases/reporting.rs"];
+    forbid("harness/engine/src", &["report::"], &except, why);
 }
 
 #[test]
@@ -362,7 +371,7 @@ const PARTS: [(&str, &str, &[&str]); 2] = [
     (
         "harness/src",
         "crate",
-        &["exact", "store", "scaffold", "args", "campaigns", "server", "commands", "testing"],
+        &["exact", "scaffold", "args", "campaigns", "server", "commands", "testing"],
     ),
 ];
 
@@ -445,6 +454,29 @@ fn shared_code_names_no_system() {
     let except = [&own.each_ref().map(String::as_str)[..], &others].concat();
     let why = "what is special about a system belongs in its folder; state it in its `Profile`";
     forbid(PROGRAM, &names, &except, why);
+}
+
+/// Only the reference store has shards and backups. Its plans and records are stored formats, so some shared files must name
+/// them. Their number must not grow.
+#[test]
+fn no_further_shared_file_names_shards_or_backups() {
+    const FILES_TODAY: usize = 48;
+    // The shards of a night are another thing, and other systems have backups of their own.
+    let own_paths =
+        ["shard", "backup", "reference", "nights", "args/", "commands/", "harness/clients"];
+    let names_them = |(_, line): (usize, &str)| {
+        let code = String::from_iter(line.split('"').step_by(2)).to_lowercase();
+        let is_import = ["use ", "mod "].iter().any(|word| code.contains(word));
+        !is_import && (code.contains("shard") || code.contains("backup"))
+    };
+
+    let mut files =
+        Vec::from_iter(["faults", "harness", "workloads"].into_iter().flat_map(sources));
+    files
+        .retain(|(path, _)| !is_for_tests(path) && !own_paths.iter().any(|own| path.contains(own)));
+    files.retain(|(_, text)| shipped_lines(text).any(names_them));
+    let paths = Vec::from_iter(files.into_iter().map(|(path, _)| path));
+    assert!(paths.len() <= FILES_TODAY, "go through `Groups` or a file of the store: {paths:#?}");
 }
 
 /// Every file and function that the page names must exist.

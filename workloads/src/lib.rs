@@ -45,22 +45,19 @@ mod workload;
 
 pub use analysis::alternatives::{Alternatives, alternatives};
 pub use analysis::coverage::{WorkloadCoverage, workload_coverage};
-pub use analysis::judge::judge_with_evidence;
-pub use analysis::judge::{counterexample_header, judge};
+pub use analysis::judge::{counterexample_header, judge, judge_with_evidence};
 pub use analysis::mistakes::{explain, explain_mistakes};
 pub use analysis::notation::{client_notation, misspelled_mismatches, notation};
 pub use analysis::observations::{unsuccessful_functions, why_nothing_observed};
 pub use analysis::online::{OnlineJudge, online_judge};
 pub use analysis::planting::{PlantedCounts, plant_violations};
-pub use builtin::api;
 pub use builtin::register::models::comparison::{ModelViolation, RegisterHistory, Staleness};
 pub use builtin::register::models::{register_model, weaker_register_promise};
 pub use builtin::transactions::{StreamedTransactions, anomaly_in_words};
-pub use builtin::{all, by_name, why_model_does_not_fit};
+pub use builtin::{all, api, by_name, why_model_does_not_fit};
 pub use checker::{SequentialSpec, Spec};
 pub(crate) use client::OPTIONAL_FUNCTIONS;
-pub use client::error::is_redirect;
-pub use client::error::{BoxFuture, ClientError, ErrorClass, WRONG_ANSWER};
+pub use client::error::{BoxFuture, ClientError, ErrorClass, WRONG_ANSWER, is_redirect};
 pub use client::server_fault::ServerFault;
 pub(crate) use client::store::StoreProgram;
 pub use client::store::{

@@ -81,8 +81,7 @@ mod shell;
 pub use encoding::{decode, decode_lossy, is_utf16};
 pub use error::HistoryError;
 pub use event::{Event, Kind, Nanos, NodeId, Process};
-pub use exact::normalize_numbers;
-pub use exact::{parse_value, value_text};
+pub use exact::{normalize_numbers, parse_value, value_text};
 pub use foreign::{
     FieldName, ForeignOptions, ForeignReader, Format, ParseFormatError, Unrecognised,
     line_of_operation, read_foreign,

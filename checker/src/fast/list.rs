@@ -19,9 +19,8 @@
 use super::growth::{self, Append, AppendOnlyHistory};
 use super::layers::{LayerOrderResult, LayeredCall, Span, arrange, illegal};
 use super::lookup::AddLookup;
-use crate::Finding;
 use crate::budget::{Budget, Halt};
-use crate::sort;
+use crate::{Finding, sort};
 
 const NAME: &str = "list";
 

@@ -6,8 +6,7 @@
 
 use super::anomaly::{Anomaly, AnomalyKind, Link, Step, shortened};
 use super::execution::{Execution, INITIAL, NONE};
-use crate::sort;
-use crate::{Budget, Halt};
+use crate::{Budget, Halt, sort};
 use std::collections::BTreeMap;
 
 /// Returns the final reads of each key.

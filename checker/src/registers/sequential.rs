@@ -19,8 +19,7 @@
 use super::anomaly::{Anomaly, Link, Step};
 use super::execution::{Execution, INITIAL, NONE, UNWRITTEN, cycle};
 use super::write_orders::WriteOrders;
-use crate::sort;
-use crate::{Budget, Halt};
+use crate::{Budget, Halt, sort};
 
 /// The position of an access that waits for others.
 const WAITING: u32 = NONE - 1;

@@ -10,8 +10,7 @@
 
 use super::anomaly::Step;
 use crate::hash::Table;
-use crate::sort;
-use crate::{Budget, Halt};
+use crate::{Budget, Halt, sort};
 use std::collections::BTreeSet;
 
 /// After how many cycles without progress the search first suspects an earlier guess.

@@ -5,8 +5,7 @@ use super::call_summary::CallSummary;
 use super::left_out::LeftOutCalls;
 use crate::budget::{Budget, Halt};
 use crate::key::StateId;
-use crate::sort;
-use crate::{Postcondition, Precondition};
+use crate::{Postcondition, Precondition, sort};
 
 /// A set that is being built. Shrinking builds hundreds of sets and reuses one draft for all.
 #[derive(Debug, Default)]

@@ -1,9 +1,8 @@
 //! Tests how anomalies in small histories are explained to users.
 
 use crate::recorded::{Event, Op, Recorded, Transaction};
-use checker::transactions::{Cases, Report};
 use checker::transactions::{
-    DataType, Level, Names, Outcome, Proof, Reason, Step, check_with_cases,
+    Cases, DataType, Level, Names, Outcome, Proof, Reason, Report, Step, check_with_cases,
 };
 use checker::{Limits, Verdict};
 

@@ -1,7 +1,7 @@
 //! The reference cluster: one `harness node` process per node, used over gRPC.
 //!
-//! Only this folder and the command `harness node` use the `cluster` crate. This folder uses the
-//! crate's network protocol, the names of the seeded bugs, the reader of the seeded bugs' counter
+//! This crate makes the store one [`System`] among others. From the crate `cluster`, it uses the
+//! network protocol, the names of the seeded bugs, the reader of the seeded bugs' counter
 //! files, the library for backups, and the simulator. No node runs in the harness's own process,
 //! except for simulated nodes, which are plain values.
 //!
@@ -16,7 +16,7 @@
 //! | `members` | the calls behind `harness client members`, `transfer` and `snapshot` |
 //! | `backup` | a backup and its restore as a new cluster, for the fault `restore` |
 //! | `release` | the cluster as another build of the harness runs it (`--bin`) |
-//! | `shards` | the cluster with shards: its profile, where clients put their keys, and the calls that list and move shards |
+//! | `shards` | the cluster with shards: its profile, where clients put their keys, the calls that list and move shards, and their monitor |
 //! | [`simulate`] | whole clusters in simulated time, for `harness simulate` |
 
 #![allow(missing_docs, reason = "much is public only for the other crates of the program")]

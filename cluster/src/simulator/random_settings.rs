@@ -4,9 +4,8 @@
 //! each kind of fault is either enabled or disabled for a whole episode, and the limits of the core
 //! are set to small or large values.
 
-use super::MS;
 use super::random::{Purpose, Random};
-use super::{ALL_NODES_MAX, Plan, SPARES, Time};
+use super::{ALL_NODES_MAX, MS, Plan, SPARES, Time};
 use crate::raft::Limits;
 
 /// The random settings of an episode.

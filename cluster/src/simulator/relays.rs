@@ -3,9 +3,8 @@
 
 use super::event_queue::SimulationEvent;
 use super::node::ELECTION_TIMEOUT;
-use super::place;
-use super::words;
 use super::world::World;
+use super::{place, words};
 use crate::raft::{Effect, Event, NodeId};
 use crate::relay::{Output, Packet, Relays, Settings};
 

@@ -5,11 +5,10 @@
 //! the writer sleeps in between, as the [`RateLimiter`] requires. After an error the file is
 //! abandoned, because a successful sync after a failed one proves nothing.
 
-use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{io, thread};
 
 use super::file::{self, Checksum, SnapshotHeader};
 use super::{SnapshotError, SnapshotFiles, TEMPORARY_NAME};

@@ -14,8 +14,7 @@ mod log;
 mod moment;
 pub(crate) mod names;
 
-pub(crate) use catalog::MomentRecord;
-pub(crate) use catalog::WantedMoment;
 pub use catalog::{CatalogGrowth, MomentCatalog};
+pub(crate) use catalog::{MomentRecord, WantedMoment};
 pub use log::MomentLog;
 pub use moment::{Aim, Moment};

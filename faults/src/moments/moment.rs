@@ -221,8 +221,8 @@ pub struct Aim {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub in_restart: bool,
     /// How many of the first moments count from the start. If any do, the others share the second half of the wait.
-    #[serde(default, skip_serializing_if = "is_zero")]
-    pub(crate) at_once: usize,
+    #[serde(default, skip_serializing_if = "is_zero", rename = "at_once")]
+    pub(crate) awaited_count: usize,
 }
 
 fn is_zero(count: &usize) -> bool {
@@ -233,17 +233,18 @@ impl Aim {
     /// Creates an aim at a running node.
     #[must_use]
     pub fn new(any_of: Vec<Moment>, within: Duration) -> Self {
-        Self { any_of, within, in_restart: false, at_once: 0 }
+        Self { any_of, within, in_restart: false, awaited_count: 0 }
     }
 
     /// Returns after how long the moment at this place counts.
     pub(crate) fn delay(&self, place: usize) -> Duration {
-        if self.in_restart || place < self.at_once {
+        if self.in_restart || place < self.awaited_count {
             return Duration::ZERO;
         }
-        let later = place - self.at_once;
-        let share = later as f64 / self.any_of.len().saturating_sub(self.at_once).max(1) as f64;
-        let share = if self.at_once > 0 { 0.5 + share / 2.0 } else { share };
+        let later = place - self.awaited_count;
+        let share =
+            later as f64 / self.any_of.len().saturating_sub(self.awaited_count).max(1) as f64;
+        let share = if self.awaited_count > 0 { 0.5 + share / 2.0 } else { share };
         Duration::from_millis(self.within.mul_f64(share).as_millis() as u64)
     }
 }

@@ -253,7 +253,7 @@ impl Player<'_> {
         let mut exact = entry.clone();
         let within = if aim.in_restart { aim.within } else { aim.within.max(LEAST_SECOND_WAIT) };
         let any_of = vec![aim.any_of[place].clone()];
-        exact.set_aim(Some(&Aim { any_of, within, at_once: 0, ..aim }));
+        exact.set_aim(Some(&Aim { any_of, within, awaited_count: 0, ..aim }));
         if let Trigger::At { time } = &mut exact.trigger {
             *time += arming_delay;
         }

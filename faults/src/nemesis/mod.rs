@@ -85,7 +85,7 @@ impl Nemesis {
         .saturating_add(HEAL_LIMIT);
 
     /// Returns what slow restarts can add to [`LONGEST_STOP`](Self::LONGEST_STOP), for an
-    /// [`Environment::restart_limit`] and a number of nodes.
+    /// [`Processes::restart_limit`](crate::Processes::restart_limit) and a number of nodes.
     #[must_use]
     pub fn longest_restarts(restart_limit: Duration, nodes: usize) -> Duration {
         restart_time(restart_limit, nodes).saturating_mul(2 + HEAL_ATTEMPTS)

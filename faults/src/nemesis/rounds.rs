@@ -74,7 +74,7 @@ impl Nemesis {
     /// Plays rounds until the work phase is nearly over or `stop` completes. Faults get consecutive ids. Each round that
     /// the user has not written is recorded in [`Environment::moments`].
     ///
-    /// No further fault is injected if the cluster does not recover ([`Environment::recovered`]), or if a fault could
+    /// No further fault is injected if the cluster does not recover ([`Run::recovered`](crate::Run::recovered)), or if a fault could
     /// not be healed. After the planned time, the environment may ask for [more](Environment::further_round).
     ///
     /// To measure a failover, `await_takeover` is called when a node is about to be cut off or stopped. It completes

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use systems::{NodeSettings, Selection, SharedSystem};
+use systems::{Layers, NodeSettings, Selection, SharedSystem};
 
 /// Returns the time since the start of the run, on the recorder's clock.
 pub type Clock = Arc<dyn Fn() -> Nanos + Send + Sync>;
@@ -100,5 +100,5 @@ impl NodePaths {
 pub struct HostSetup {
     pub hosts: Vec<String>,
     pub selection: Selection,
-    pub has_shards: bool,
+    pub layers: Layers,
 }

@@ -80,7 +80,7 @@ pub(super) fn lower_rate(plan: &Plan) -> Option<u32> {
 
 fn was_overloaded(run: &RunFolder) -> bool {
     let (_, observations) = judging::read_cluster_events(run);
-    observations.iter().any(|seen| seen.what == Observed::RateLowered)
+    observations.iter().any(|seen| seen.what == Observed::Overloaded)
 }
 
 /// Prepares the first plan of a run that has the default rate, which may be lowered.

@@ -102,7 +102,7 @@ pub(super) fn with_layers(system: SharedSystem, layers: Layers) -> Result<Shared
     match (system.profile().scaling, layers.shards) {
         (Some(scaling), Some(shards)) => {
             check_range("--shards", shards.into(), &(1..=scaling.max_shards.into()))?;
-            Ok(SharedSystem::Static(scaling.sharded))
+            Ok(system.with_layers(layers))
         }
         (None, _) if layers != Layers::default() => {
             let flag = if layers.shards.is_some() { "--shards" } else { "--relays" };
@@ -127,11 +127,6 @@ impl Request {
 }
 
 impl Plan {
-    /// Returns the shards and relays of the cluster.
-    pub fn layers(&self) -> Layers {
-        Layers { shards: self.shards, relays: self.relays }
-    }
-
     pub fn tuning(&self) -> Tuning {
         let usual = if self.shards.is_some() { SHARDED } else { ONE_GROUP };
         // Each handover is probed on a new key.

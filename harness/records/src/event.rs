@@ -2,7 +2,7 @@
 //!
 //! The phases emit events, and the terminal or another listener renders them. Events are not evidence: everything
 //! that a verdict needs is in the files of the run folder. Every variant has one line in the golden file
-//! `harness/reader/testdata/snapshots/status_lines.snap`, so a change of the output shows as a diff of that file.
+//! `harness/report/testdata/snapshots/status_lines.snap`, so a change of the output shows as a diff of that file.
 
 use crate::live::LiveCluster;
 use history::NodeId;

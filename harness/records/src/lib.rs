@@ -5,7 +5,7 @@
 //! `latest` points at the newest. If the harness is killed at any moment, `harness check` can still judge the folder:
 //! JSON Lines files grow by whole lines, and whole documents are put in place by a rename.
 //!
-//! The crate `recording` writes these records and `reader` judges them, so neither needs to know the other.
+//! The crate `recording` writes these records and `verdict` judges them, so neither needs to know the other.
 //!
 //! | module | question |
 //! |---|---|
@@ -53,10 +53,9 @@ pub use folder::writing::{
     replace_file, start_file, write_json, write_json_unmasked, write_text, write_unmasked,
 };
 pub use folder::{
-    NODE_ASSERTIONS, check_latest, confine, node_assertions, node_ring, node_work_folder,
-    point_latest, shared_folder,
+    NODE_ASSERTIONS, ResultsError, RunFolder, about, check_latest, confine, list_runs,
+    node_assertions, node_ring, node_work_folder, point_latest, shared_folder,
 };
-pub use folder::{ResultsError, RunFolder, about, list_runs};
 pub use logs::fatal_error;
 
 /// The variable that tells the Antithesis SDKs where to write assertions.

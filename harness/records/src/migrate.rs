@@ -28,7 +28,7 @@ pub(crate) fn observations(mut line: Value) -> serde_json::Result<Vec<Observatio
 
     // 0.8.0 recorded a lowered rate only in a warning.
     let is_lowered = matches!(&what, Observed::Note { text } if first_rate(text).is_some());
-    let lowered = is_lowered.then_some(Observed::RateLowered);
+    let lowered = is_lowered.then_some(Observed::Overloaded);
     Ok([what].into_iter().chain(lowered).map(|what| Observation { time, what }).collect())
 }
 
@@ -213,7 +213,7 @@ mod tests {
         assert_eq!(converted(note(NO_PEER_TRAFFIC)), [Observed::NoPeerTraffic]);
 
         let lowered = converted(note("the rate was lowered from 500 to 60 operations a second"));
-        assert_matches!(lowered[..], [Observed::Note { .. }, Observed::RateLowered]);
+        assert_matches!(lowered[..], [Observed::Note { .. }, Observed::Overloaded]);
 
         let request = Some("`x`".to_owned());
         assert_eq!(

@@ -1,7 +1,7 @@
 //! The commands of the `harness` program. Each has a function `execute`, which turns its arguments into calls.
 //!
 //! [`main`] parses the command line, which `args` declares, and calls the command that was typed. The work is done in the
-//! other parts of this crate. Commands that only read are in the crate `reader`. The hidden commands are helper
+//! other parts of this crate. Commands that only read are in the crate `report`. The hidden commands are helper
 //! processes of a run, so their code is beside the code that starts them.
 
 mod clean;

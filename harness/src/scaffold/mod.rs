@@ -106,7 +106,8 @@ enum Language {
 
 /// If `failure` is about an unknown `system`, adds the `harness init` that writes a file for it.
 pub(crate) fn advise(mut failure: Failure, system: &str) -> Failure {
-    if !failure.message.starts_with("unknown system ") {
+    let is_known = systems::is_file(system) || plans::catalog::built_in(system).is_some();
+    if is_known || !failure.is_unknown_name() {
         return failure;
     }
 

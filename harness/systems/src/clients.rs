@@ -2,8 +2,7 @@
 
 use super::Connector;
 use history::NodeId;
-pub use records::plan::Isolation;
-pub use records::plan::PROGRAMS;
+pub use records::plan::{Isolation, PROGRAMS};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;

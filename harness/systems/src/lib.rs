@@ -9,7 +9,7 @@
 //! `Catalog`.
 //!
 //! The files beside this one hold the types that the trait uses. Two folders serve all systems: `connector` opens
-//! connections, and `process` runs auxiliary processes.
+//! connections, and `process` runs auxiliary processes. A system with several consensus groups watches them as `groups` says.
 //!
 //! Nodes reach each other in one of two ways ([`Addressing`]). In some systems, a node can be given
 //! a separate address for each of its peers. It then listens on any free port and reports that
@@ -48,6 +48,7 @@ pub mod retry_timer;
 #[cfg(any(test, feature = "samples"))]
 pub mod samples;
 mod selection;
+mod shards_and_relays;
 mod status;
 mod workplace;
 
@@ -64,15 +65,16 @@ pub use connector::Connector;
 pub use described::{Lifecycle, NodeFile, RepeatSchedule, RetriedCommand, is_file};
 pub use groups::{Groups, OneGroup, RunningCluster, WatchGroups};
 pub use nodes::{
-    Addressing, FixedAddresses, INCARNATIONS, KindProfile, Layers, NodeAddresses, NodeCommand,
-    NodeProfile, NodeSettings, NodeSpec, NodeVariant, OWN_PROGRAM, Ports, ProtocolMarks, READY_FD,
-    Timing,
+    Addressing, FixedAddresses, INCARNATIONS, KindProfile, NodeAddresses, NodeCommand, NodeProfile,
+    NodeSettings, NodeSpec, NodeVariant, OWN_PROGRAM, Ports, ProtocolMarks, READY_FD, Timing,
 };
 pub use process::{Background, CommandOutput, call};
-pub use profile::{Choice, Installation, OwnCommand, OwnPrograms, Profile, Scaling, Setting, Side};
+pub use profile::{Choice, Installation, OwnCommand, OwnPrograms, Profile, Setting, Side};
 pub use records::Role;
+pub use records::plan::Layers;
 pub use records::plan::workload::RESTORE_WORKLOADS;
 pub use selection::{Selection, SharedSystem};
+pub use shards_and_relays::Scaling;
 pub use status::{NoProbe, NodeStatus, Probe, RaftState, ReplicaState};
 pub use workplace::{Account, Workplace};
 

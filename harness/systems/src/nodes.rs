@@ -6,6 +6,7 @@ use history::NodeId;
 use mechanisms::netns::NamespaceHandle;
 pub use records::deployment::NodeAddresses;
 use records::messages::MessageFormat;
+use records::plan::Layers;
 pub use records::plan::{KindProfile, NodeVariant, Ports};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -215,15 +216,6 @@ impl NodeSpec {
     pub fn program_or(&self, usual: &Path) -> PathBuf {
         self.upgraded_program().unwrap_or(usual).to_owned()
     }
-}
-
-/// The optional layers around a Raft group. `None` turns a layer off.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Layers {
-    /// The number of shards with which the cluster is founded.
-    pub shards: Option<u32>,
-    /// The number of followers that pass entries on to the others.
-    pub relays: Option<u32>,
 }
 
 impl Default for NodeSettings {

@@ -2,8 +2,8 @@
 
 use super::compose::Recognizer;
 use super::{
-    Administrator, BugCount, ClientProfile, Companion, FaultProfile, Layers, NodeCommand,
-    NodeProfile, SeededBug, System, Timing, WatchGroups,
+    Administrator, BugCount, ClientProfile, Companion, FaultProfile, NodeCommand, NodeProfile,
+    Scaling, SeededBug, System, Timing, WatchGroups,
 };
 use std::io;
 use std::net::SocketAddrV4;
@@ -76,19 +76,6 @@ impl Choice {
         let values = values.iter().map(ToString::to_string).collect();
         Self { name: name.to_owned(), values, is_snapshot_interval: false }
     }
-}
-
-/// What a system offers beyond one Raft group.
-#[derive(Clone, Copy)]
-pub struct Scaling {
-    /// The system as it behaves with shards.
-    pub sharded: &'static dyn System,
-    /// The upper limit of `--shards`.
-    pub max_shards: u32,
-    /// The workloads that cannot run with shards, each with the reason.
-    pub unsharded_workloads: &'static [(&'static str, &'static str)],
-    /// Returns the layers that the seeded bug of this name needs.
-    pub layers_of_bug: fn(&str) -> Layers,
 }
 
 impl Profile {

@@ -40,19 +40,13 @@ pub use checks::planted::planted;
 pub use checks::raft::RaftRules;
 pub(crate) use checks::revisions::name_lease_bug;
 pub use checks::revisions::revisions;
-pub use document::NodeRole;
-pub(crate) use document::RaftRule;
 pub use document::{
-    Blocked, Check, Coverage, Mark, OutcomeCounts, Seconds, Step, VerdictDocument, Violation,
+    Blocked, Check, CheckName, ClassCounts, Coverage, Dependency, Doubt, Durability, Earlier,
+    EventPositions, Exchange, Exhibit, Explanation, FaultCoverage, HarnessFacts, LevelResult, Mark,
+    NodeRole, OperationRow, OutcomeCounts, OutcomeKind, Overlap, Reason, Remark, Seconds, Step,
+    Subject, Turn, UnknownKey, VerdictDocument, Violation,
 };
-pub use document::{CheckName, Doubt, Reason, Subject, Turn};
-pub use document::{ClassCounts, Durability, Exchange, Exhibit, LevelResult, Remark};
-pub use document::{
-    Dependency, Earlier, EventPositions, Explanation, FaultCoverage, HarnessFacts, OperationRow,
-    OutcomeKind, Overlap, UnknownKey,
-};
-pub(crate) use document::{named_nodes, short_hash};
+pub(crate) use document::{RaftRule, named_nodes, short_hash};
 pub use evidence::facts::is_handover;
-pub use evidence::injection;
-pub use evidence::injection::detail;
+pub use evidence::injection::{self, detail};
 pub use records::values::verdict::Verdict;

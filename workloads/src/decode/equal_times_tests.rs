@@ -1,8 +1,7 @@
 //! Tests histories in which a process uses several keys at one timestamp.
 
-use crate::JudgeOptions;
-use crate::by_name;
 use crate::promise::tests::options;
+use crate::{JudgeOptions, by_name};
 use checker::{CheckResult, Verdict};
 
 /// Judges operations that all start and end at time 1. Each operation is given as (process, function, key, value).

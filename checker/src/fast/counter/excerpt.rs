@@ -30,9 +30,8 @@
 //! may count.
 
 use super::reading::UNENDED;
-use crate::sort;
 use crate::specs::counter::{Counter, Op, Ret};
-use crate::{Call, Excerpt};
+use crate::{Call, Excerpt, sort};
 use std::cmp::Reverse;
 
 /// A proof starts either from the value of an earlier read or from the sum of the earlier adds. An

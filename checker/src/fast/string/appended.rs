@@ -3,11 +3,10 @@
 
 use super::NAME;
 use super::texts::Texts;
-use crate::Finding;
 use crate::budget::{Budget, Halt};
 use crate::fast::layers::{Span, illegal};
 use crate::fast::list::list;
-use crate::sort;
+use crate::{Finding, sort};
 
 /// Upper bound for the bytes held per call, excluding what [`list`] holds.
 pub(super) const BYTES_PER_CALL: u64 = 100;

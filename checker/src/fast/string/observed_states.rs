@@ -24,11 +24,10 @@
 
 use super::texts::Texts;
 use super::{EMPTY, StringId};
-use crate::Call;
 use crate::budget::{Budget, Halt};
 use crate::hash::Table;
-use crate::sort;
 use crate::specs::string::{Ret, Text};
+use crate::{Call, sort};
 use std::collections::BTreeSet;
 
 /// An observed value of the string, described by the previous value and the text that was added.

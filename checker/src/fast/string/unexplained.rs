@@ -26,11 +26,10 @@
 //! decline. The running time is proportional to the number of reads times the number of writes and
 //! appends.
 
-use crate::Call;
 use crate::budget::{Budget, Halt};
 use crate::fast::layers::Span;
-use crate::sort;
 use crate::specs::string::{Op, Ret, Text};
+use crate::{Call, sort};
 
 /// A write or an append.
 struct Mutator<'a> {

@@ -1,13 +1,12 @@
 //! Tests counterexamples of counters that leave out earlier calls and start in a later state.
 
-use crate::linearizable_keys;
 use crate::specs::counter::{Counter, Op, Ret};
 use crate::tests::draw::{Draw, Family};
 use crate::tests::fast::{call, find};
 use crate::tests::oracle::is_legal;
 use crate::tests::simulate::{Calls, simulate};
 use crate::tests::{judge, options};
-use crate::{Call, Earlier, Excerpt, Finding, KeyCalls, Part, Spec, Violation};
+use crate::{Call, Earlier, Excerpt, Finding, KeyCalls, Part, Spec, Violation, linearizable_keys};
 
 fn add(start: u64, end: u64, amount: i64) -> Call<Counter> {
     call(start, end, Op::Add(amount), Ret::Done)

@@ -5,10 +5,9 @@ use crate::problem::Problem;
 use crate::search::{Rules, SearchOutcome, search};
 use crate::shrink::{CallDependencies, CallSet, Draft, EarlierCalls, guess_counterexample};
 use crate::specs::register::{Op, Ret};
-use crate::tests::TypedHistory;
 use crate::tests::draw::{Draw, Family, history};
 use crate::tests::oracle::is_legal;
-use crate::tests::{EMPTY, Plain, is_valid, judge, options, retype, without_shapes};
+use crate::tests::{EMPTY, Plain, TypedHistory, is_valid, judge, options, retype, without_shapes};
 use crate::{Call, Limits, Postcondition, Precondition, SequentialSpec, Shape, Spec, Verdict};
 
 fn family(seed: u64, draw: &mut Draw) -> Family {

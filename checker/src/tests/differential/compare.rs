@@ -20,10 +20,9 @@ use crate::fast::blocks::{self, AmbiguityPolicy};
 use crate::problem::Problem;
 use crate::search::{Rules, SearchOutcome, search};
 use crate::shrink::{CallDependencies, Draft};
-use crate::tests::has_touching_calls;
 use crate::tests::oracle::is_legal;
 use crate::tests::replay::assert_order;
-use crate::tests::{key_history, options};
+use crate::tests::{has_touching_calls, key_history, options};
 use crate::{Budget, Call, Finding, Limits, Options, Spec, Verdict, linearizable};
 use std::collections::BTreeMap;
 

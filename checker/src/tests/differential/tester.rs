@@ -4,8 +4,7 @@
 //! [`Numbered`], which passes each step on to the real one.
 
 use crate::key::coarse::Span;
-use crate::sort;
-use crate::{Call, SequentialSpec, Spec};
+use crate::{Call, SequentialSpec, Spec, sort};
 use stateright::semantics::{ConsistencyTester, LinearizabilityTester};
 use std::cell::RefCell;
 

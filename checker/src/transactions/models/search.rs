@@ -9,11 +9,10 @@ use super::committed::{Cause, Committed, Hop};
 use super::model::{Closure, Isolation, Scope};
 use super::sweep::violators;
 use super::view::View;
-use crate::sort;
 use crate::transactions::dependencies::Kind;
 use crate::transactions::history::TxnId;
 use crate::transactions::solver::{Reason, Reasons};
-use crate::{Budget, Halt};
+use crate::{Budget, Halt, sort};
 use std::collections::BTreeSet;
 
 /// The estimated memory of an added edge without its reason, in bytes.

@@ -6,13 +6,12 @@
 use super::committed::{Cause, Committed, Hop, Op};
 use super::model::{Closure, Isolation, Scope};
 use crate::hash::Table;
-use crate::sort;
 use crate::transactions::accesses::INITIAL;
 use crate::transactions::dependencies::Kind;
 use crate::transactions::graph::Graph;
 use crate::transactions::history::{KeyId, NONE};
 use crate::transactions::solver::OrderedGraph;
-use crate::{Budget, Halt};
+use crate::{Budget, Halt, sort};
 use std::collections::VecDeque;
 
 /// An order of the commits.

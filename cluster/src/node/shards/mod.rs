@@ -21,8 +21,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 
 use super::NodeError;
-use super::config::FRAME_QUEUE;
-use super::config::{Config, Options};
+use super::config::{Config, FRAME_QUEUE, Options};
 use super::reply::{PendingRequest, Reply, ReplyTo, RequestKind, not_applied};
 use super::transport::Transport;
 use crate::bug_counters::BugCounters;

@@ -58,10 +58,9 @@ use crate::thread::join_thread;
 pub use block::{AddressBlock, node_at};
 pub use callers::{AcceptedConnection, Callers};
 use faults::{
-    AppliedPlan, EnvironmentError, Link, LinkCounters, Network, NetworkPlan, PowerEffect,
-    PowerStep, TryFuture,
+    AppliedPlan, ClientConnection, ClientCounters, EnvironmentError, Link, LinkCounters, Network,
+    NetworkPlan, PowerEffect, PowerStep, TryFuture,
 };
-use faults::{ClientConnection, ClientCounters};
 use history::NodeId;
 use ingress::Ingress;
 use shared::Shared;

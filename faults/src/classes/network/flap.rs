@@ -13,8 +13,7 @@ use crate::fault::{Budget, Capability, Class, Draft, Fault, FaultContext, FaultE
 use crate::network::link::{Heal, Link, LinkRule};
 use crate::network::pace::FlapPeriod;
 use crate::network::shape::PartitionShape;
-use crate::random::Random;
-use crate::random::SHAPE_STREAM;
+use crate::random::{Random, SHAPE_STREAM};
 use crate::target::Target;
 use history::NodeId;
 use serde::{Deserialize, Serialize};

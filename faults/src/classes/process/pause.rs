@@ -8,8 +8,7 @@
 //! replaced leader can still reach one follower.
 
 use crate::class_name;
-use crate::classes::partition;
-use crate::classes::traffic;
+use crate::classes::{partition, traffic};
 use crate::entry::Entry;
 use crate::environment::{ObservedProcess, ProcessState, Receipt};
 use crate::error::{EnvironmentError, TryFuture};

@@ -32,7 +32,7 @@ pub(super) struct Strikes {
     /// The moments that were known when the last round ended.
     pub(super) catalog: MomentCatalog,
     /// For each rare step, how many usual waits were spent on it in vain.
-    missed: BTreeMap<String, u64>,
+    vain_waits: BTreeMap<String, u64>,
 }
 
 impl Strikes {
@@ -72,9 +72,9 @@ impl Strikes {
         if loses_power {
             // The moment decides when the power goes. Before a restart, slow syncs leave it something to recover.
             PowerLoss::cut_after(&mut entry.how, ms(if aim.in_restart { 20 } else { 0 }));
-            if aim.at_once > 0 && random.chance(50) {
+            if aim.awaited_count > 0 && random.chance(50) {
                 // Most can go wrong just before the next sync: later writes may survive without the rare operation.
-                aim.any_of[..aim.at_once].iter_mut().for_each(Moment::extend_to_sync);
+                aim.any_of[..aim.awaited_count].iter_mut().for_each(Moment::extend_to_sync);
                 PowerLoss::set_torn(&mut entry.how, Torn::Subset);
             }
         }
@@ -85,16 +85,16 @@ impl Strikes {
     /// back, so that they cost little time. With rare steps, the wait is `patience` times as long as usual.
     fn untried(&self, mut wanted: Vec<WantedMoment>, patience: u32) -> Aim {
         for candidate in &mut wanted {
-            candidate.tries += self.missed.get(&candidate.moment.step()).copied().unwrap_or(0);
+            candidate.tries += self.vain_waits.get(&candidate.moment.step()).copied().unwrap_or(0);
             candidate.tries += u64::from(!candidate.moment.replaces_file());
         }
         wanted.sort_by_key(|candidate| candidate.tries);
         wanted.truncate(MOST_UNTRIED);
 
-        let at_once = count_least_tried(&wanted);
-        let within = if at_once > 0 { WAIT * patience } else { WAIT };
+        let awaited_count = count_least_tried(&wanted);
+        let within = if awaited_count > 0 { WAIT * patience } else { WAIT };
         let any_of = wanted.into_iter().map(|candidate| candidate.moment).collect();
-        Aim { at_once, ..Aim::new(any_of, within) }
+        Aim { awaited_count, ..Aim::new(any_of, within) }
     }
 
     /// Returns an aim at the rare moments that were tried least, and then at some of the usual work.
@@ -105,31 +105,29 @@ impl Strikes {
         random: &mut Random,
     ) -> Aim {
         wanted.retain(|candidate| candidate.is_rare);
-        let at_once =
+        let awaited_count =
             if random.chance(70) { count_least_tried(&wanted).min(MOST_PROVOKED) } else { 0 };
         let mut usual = self.catalog.usual();
         random.shuffle(&mut usual);
 
-        let rare = wanted.into_iter().take(at_once).map(|candidate| candidate.moment);
+        let rare = wanted.into_iter().take(awaited_count).map(|candidate| candidate.moment);
         let any_of = rare.chain(usual.into_iter().take(MOST_USUAL).cloned()).collect();
-        Aim { at_once, ..Aim::new(any_of, within) }
+        Aim { awaited_count, ..Aim::new(any_of, within) }
     }
 
     /// Notes the rare steps for which a round of a single strike has waited in vain.
     pub(super) fn learn(&mut self, round: &[Entry], receipts: &[Receipt]) {
         let [entry] = round else { return };
         let Some(aim) = entry.aim() else { return };
-        let awaited = Vec::from_iter(
-            aim.any_of[..aim.at_once.min(aim.any_of.len())].iter().map(Moment::step),
-        );
+        let awaited = Vec::from_iter(aim.any_of.iter().take(aim.awaited_count).map(Moment::step));
         let struck = receipts.iter().find_map(Receipt::strike).map(|strike| strike.moment.step());
 
         if let Some(step) = &struck {
-            self.missed.remove(step);
+            self.vain_waits.remove(step);
         }
         if struck.is_none_or(|step| !awaited.contains(&step)) {
             for step in awaited {
-                *self.missed.entry(step).or_default() +=
+                *self.vain_waits.entry(step).or_default() +=
                     aim.within.div_duration_f64(WAIT).ceil() as u64;
             }
         }

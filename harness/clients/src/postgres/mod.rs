@@ -38,9 +38,8 @@ mod statements;
 mod tables;
 
 use connection::Login;
-use faults::class_name;
 use faults::disk::Promises;
-use faults::{Budget, Capability, Target};
+use faults::{Budget, Capability, Target, class_name};
 use installation::Installation;
 use probe::StatusProbe;
 use records::plan::built_in::postgres::{FIRST_PRIMARY, REPLICA_LEVEL, primary_level};

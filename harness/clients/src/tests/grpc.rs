@@ -14,7 +14,7 @@ use systems::{ClientNotes, ClientObservers, ProtocolBreach, Role};
 pub(super) const STORE: &str = concat!(
     "[client]\nprotocol = 'grpc'\nproto = '",
     env!("CARGO_MANIFEST_DIR"),
-    r#"/src/standard/tests/store.proto'
+    r#"/src/tests/store.proto'
     write = { method = 'Call', json = '{"value": {value}}', refused = ['UNAVAILABLE', 'UNKNOWN', 'INTERNAL', 'CANCELLED'] }
     "#
 );

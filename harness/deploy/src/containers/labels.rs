@@ -2,9 +2,8 @@
 
 use nix::net::if_::if_nametoindex;
 use recording::ProcessStat;
-use std::fmt;
-use std::fs;
 use std::os::unix::fs::MetadataExt;
+use std::{fmt, fs};
 
 /// The label whose value is the name of the run's project.
 pub(super) const RUN: &str = "harness.run";

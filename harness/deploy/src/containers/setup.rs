@@ -1,6 +1,5 @@
 //! The steps from a compose file to containers that are ready to start.
 
-use super::container;
 use super::docker::{Docker, Inspected, RestartPolicy};
 use super::hooks::Hooks;
 use super::images::Recreation;
@@ -10,7 +9,7 @@ use super::layout::{Layout, Neighbours, aliases};
 use super::override_file::Override;
 use super::removal::Removal;
 use super::supervision::ProjectSupervisor;
-use super::{creation, disk_obstacle, instrumented, subnets, volumes};
+use super::{container, creation, disk_obstacle, instrumented, subnets, volumes};
 use crate::assertions::{self, STOP_FAULTS};
 use crate::launcher::{DiskSet, OnWait};
 use crate::supervisor::Supervisor;

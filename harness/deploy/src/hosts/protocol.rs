@@ -23,7 +23,7 @@ use std::net::SocketAddr;
 use std::os::fd::{AsFd, OwnedFd};
 use std::path::PathBuf;
 use std::time::Duration;
-use systems::{FixedAddresses, Isolation, NodeFile, NodeSettings, NodeSpec};
+use systems::{FixedAddresses, Isolation, Layers, NodeFile, NodeSettings, NodeSpec};
 
 /// After how long a silence the harness gives a host up.
 pub(super) const HOST_SILENCE_LIMIT: Duration = Duration::from_secs(8);
@@ -163,7 +163,7 @@ pub(super) struct SystemCopy {
     pub(super) program: Option<Place>,
     pub(super) arguments: Vec<String>,
     pub(super) isolation: Option<Isolation>,
-    pub(super) has_shards: bool,
+    pub(super) layers: Layers,
 }
 
 #[derive(Clone, Serialize, Deserialize)]

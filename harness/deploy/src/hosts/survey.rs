@@ -107,8 +107,7 @@ fn copy_of(setup: &HostSetup) -> Result<(SystemCopy, Vec<Bundle>), Failure> {
     });
     let program = program.transpose()?;
 
-    let has_shards = setup.has_shards;
-    Ok((SystemCopy { system, program, arguments, isolation, has_shards }, bundles))
+    Ok((SystemCopy { system, program, arguments, isolation, layers: setup.layers }, bundles))
 }
 
 /// Sends a host the bundles that it lacks, and lets it check itself.

@@ -1,12 +1,11 @@
 //! What follows the last heal: the recovery, the final reads, and the digests of the replicas.
 
-use crate::context::RunContext;
-use crate::context::showing;
+use crate::context::{RunContext, showing};
 use crate::monitors::cure;
-use crate::observer::Nodes;
+use crate::observer::{self, Nodes};
 use crate::phases::formation;
 use crate::programs::{Drivers, Programs};
-use crate::{EndReason, observer, replicas};
+use crate::{EndReason, replicas};
 use records::event::{Event, Phase};
 use records::values::exit::Failure;
 use std::sync::Arc;

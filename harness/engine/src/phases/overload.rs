@@ -64,7 +64,7 @@ async fn is_load_the_cause(run: &RunContext<'_>, pace: &ClientPace) -> bool {
     }
 
     // The check `recovery` forgives a stall before this mark.
-    run.journal.record(Observed::RateLowered);
+    run.journal.record(Observed::Overloaded);
     run.warn(format!(
         "the work ended early, because writes failed at {planned} operations a second"
     ));

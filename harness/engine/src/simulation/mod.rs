@@ -18,8 +18,7 @@ mod machine;
 mod system;
 mod trace;
 
-pub use cluster::Cluster;
-pub use cluster::{Call, Reply};
+pub use cluster::{Call, Cluster, Reply};
 pub use trace::{Bug, Condition, Trace};
 
 use crate::phases::start::{Launch, RunSetup};

@@ -15,6 +15,7 @@ use verdict::failures::{FailureKind, Finding};
 
 const FLAGS: &str = "--nodes 5 --clients 10 --keys 3+ --faults all --time 60s";
 const DEFAULT_SEEDS: &str = "100..199";
+const THREADS: usize = 4;
 /// Sentences round their times by less than this, in seconds.
 const ROUNDING: f64 = 0.000_6;
 /// The harness sees that a node is ready within this time, in seconds.
@@ -154,44 +155,56 @@ fn true_kind(bug: Bug) -> Option<FailureKind> {
     }
 }
 
+/// Plays a run with the bug of this seed, and verifies its explanation. Returns its failures, and whether the planted cause
+/// is named, or `None` if the bug was not found.
+#[allow(clippy::print_stderr, reason = "the lines are the measurement")]
+fn explain(seed: usize) -> Option<(Vec<Finding>, bool)> {
+    let bug = Bug::ALL[seed % Bug::ALL.len()];
+    let armed = Duration::from_secs(3 + seed as u64 % 7);
+    let mut system = Simulation::default().at(armed, move |cluster| cluster.plant(bug));
+    if bug == Bug::DivergesInRestart {
+        system = system.digesting_at_indexes();
+    }
+    let run = system.fail_fast().run(&format!("{FLAGS} --seed {seed}"));
+    if run.result.as_ref().unwrap().exit != Exit::Invalid {
+        return None;
+    }
+
+    let origins = run.verdict().checks.iter().map(|check| json!(check)["origin"].take());
+    let line: String =
+        origins.filter_map(|origin| origin["fault"].as_str().map(str::to_owned)).collect();
+    verify_report(&run);
+    let is_named = verify_sentences(&run, &line);
+    eprintln!("{bug:?}, named: {is_named}, seed {seed}: {line:?} {:?}", run.trace.cause);
+    Some((run.verdict().failures.clone(), is_named))
+}
+
 #[test]
 #[allow(clippy::print_stderr, reason = "the lines are the measurement")]
 fn explanations_are_true_and_name_the_planted_cause() {
     // The test demands 90 %, and it takes many runs to measure such a share.
     let seeds = std::env::var("EXPLAINED_SEEDS").unwrap_or_else(|_| DEFAULT_SEEDS.to_owned());
     let (first, end) = seeds.split_once("..").unwrap();
+    let all_seeds = Vec::from_iter(first.parse::<usize>().unwrap()..end.parse().unwrap());
+    // On one thread, this test would outlast all others.
+    let results: Vec<_> = std::thread::scope(|scope| {
+        let parts = all_seeds.chunks(all_seeds.len().div_ceil(THREADS));
+        let threads = Vec::from_iter(
+            parts.map(|part| scope.spawn(|| Vec::from_iter(part.iter().copied().map(explain)))),
+        );
+        threads.into_iter().flat_map(|thread| thread.join().unwrap()).collect()
+    });
 
     let mut named = Vec::new();
     let mut rows = String::new();
     let mut all_counts: [BugCounts; Bug::ALL.len()] = Default::default();
-    for seed in first.parse::<usize>().unwrap()..end.parse().unwrap() {
+    for (seed, result) in all_seeds.into_iter().zip(results) {
         let bug = Bug::ALL[seed % Bug::ALL.len()];
-        let armed = Duration::from_secs(3 + seed as u64 % 7);
-        let mut system = Simulation::default().at(armed, move |cluster| cluster.plant(bug));
-        if bug == Bug::DivergesInRestart {
-            system = system.digesting_at_indexes();
-        }
-        let run = system.fail_fast().run(&format!("{FLAGS} --seed {seed}"));
-
         let counts = &mut all_counts[seed % Bug::ALL.len()];
         counts.runs += 1;
-        if run.result.as_ref().unwrap().exit != Exit::Invalid {
-            continue;
-        }
+        let Some((failures, is_named)) = result else { continue };
 
-        let origins =
-            run.verdict().checks.iter().map(|check| serde_json::json!(check)["origin"].take());
-        let line: String =
-            origins.filter_map(|origin| origin["fault"].as_str().map(str::to_owned)).collect();
-        verify_report(&run);
-        let is_named = verify_sentences(&run, &line);
-        let failures = &run.verdict().failures;
         let kinds = Vec::from_iter(failures.iter().map(|failure| &failure.signature.kind));
-        eprintln!(
-            "{bug:?} {kinds:?}, named: {is_named}, seed {seed}: {line:?} {:?}",
-            run.trace.cause
-        );
-
         rows.extend(failures.iter().map(|failure| row(seed, bug, failure)));
         named.push(is_named);
         counts.found += 1;

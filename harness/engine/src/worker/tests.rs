@@ -1,19 +1,15 @@
 //! Tests a worker with scripted clients.
 
 use super::*;
-use history::Header;
-use history::{Event, Kind};
-use history::{NodeId, Process};
+use history::{Event, Header, Kind, NodeId, Process};
 use plans::ClientCounts;
-use recording::recorder::Recorder;
-use recording::recorder::RunClock;
+use recording::recorder::{Recorder, RunClock};
 use records::recovery::{Input, RecoveryClaim};
 use records::values::seed::Seed;
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
-use workloads::KvClient;
-use workloads::{BoxFuture, ClientError, ErrorClass, KvAnswer, KvOperation, Settings};
+use workloads::{BoxFuture, ClientError, ErrorClass, KvAnswer, KvClient, KvOperation, Settings};
 
 /// A client that hangs on every third operation, and answers the others immediately.
 struct Flaky {

@@ -53,8 +53,8 @@ impl Machines {
         let mut hosts = hosts::names(value)?;
         let unused = hosts.split_off(hosts.len().min(nodes.into()));
         let selection = request.selection();
-        let has_shards = request.shards.is_some();
-        Ok(Self { unused, ..Self::survey(&HostSetup { hosts, selection, has_shards }, system)? })
+        let layers = request.layers();
+        Ok(Self { unused, ..Self::survey(&HostSetup { hosts, selection, layers }, system)? })
     }
 
     /// Checks that this system can run on hosts, and asks each host what it offers.
@@ -246,11 +246,7 @@ impl Plan {
     pub fn host_setup(&self) -> Option<HostSetup> {
         let hosts = self.hosts.clone();
         let selection = self.selection();
-        (!hosts.is_empty()).then(|| HostSetup {
-            hosts,
-            selection,
-            has_shards: self.shards.is_some(),
-        })
+        (!hosts.is_empty()).then(|| HostSetup { hosts, selection, layers: self.layers() })
     }
 
     /// Returns the machines of the nodes, and connects to them if this process has not done so yet.

@@ -8,7 +8,6 @@ use crate::machines::Machines;
 use crate::{Plan, Request, choice};
 use faults::{Round, Schedule, ScheduleError};
 use records::values::exit::Failure;
-use records::values::seed::Seed;
 use std::time::Duration;
 use systems::{System, Timing};
 
@@ -71,16 +70,6 @@ impl Plan {
         };
         self.rounds = (0..VARIANTS).map(round).collect();
         self.deadline = self.deadline.min(self.attempt * ATTEMPTS);
-    }
-
-    /// Returns a copy of this plan with the same schedule file and a different seed.
-    pub fn with_seed(&self, seed: Seed) -> Self {
-        let mut plan = self.clone();
-        plan.seed = seed;
-        if let Some(round) = self.rounds.first() {
-            plan.repeat_in_rounds(&round.schedule);
-        }
-        plan
     }
 
     /// Lets each node draw its own snapshot interval, unless the command line gives one.
@@ -171,6 +160,7 @@ impl Plan {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use records::values::seed::Seed;
 
     fn all() -> Request {
         Request { faults: Some("all".to_owned()), ..Request::default() }

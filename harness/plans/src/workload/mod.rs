@@ -4,9 +4,8 @@
 
 pub(super) mod model;
 
-use super::programs;
 use super::request::Request;
-use super::{Plan, TestSubject};
+use super::{Plan, TestSubject, programs};
 use records::plan::workload::{by_name, check_model};
 use records::values::exit::Failure;
 use systems::{PROGRAMS, System};

@@ -1,7 +1,6 @@
 //! `states.jsonl`, with a line for each crash state that was tried, and the folder in which a state is tried.
 
-use crate::JsonLines;
-use crate::{ResultsError, RunFolder};
+use crate::{JsonLines, ResultsError, RunFolder};
 use faults::Moment;
 use faults::disk::Confined;
 use history::{Nanos, NodeId};

@@ -20,6 +20,7 @@ mod load;
 pub mod model;
 mod omission;
 mod pacing;
+mod shards_and_relays;
 mod upgrade;
 pub mod workload;
 
@@ -30,6 +31,7 @@ pub use kinds::{KindProfile, Ports};
 pub use load::LoadPlan;
 pub use omission::{Omission, OmissionCause};
 pub use pacing::Pacing;
+pub use shards_and_relays::Layers;
 pub use upgrade::{NodeVariant, UpgradePlan};
 pub use workload::{OwnWorkload, PROGRAMS, Programs};
 

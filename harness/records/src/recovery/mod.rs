@@ -279,7 +279,7 @@ impl RecoveryMonitor {
                 self.begin_period(time, self.period.after);
                 self.active.remove(&CURE);
             }
-            Observed::RateLowered => self.service.relapses.forgive(),
+            Observed::Overloaded => self.service.relapses.forgive(),
             Observed::Phase { phase: Phase::Settle } => {
                 self.is_working = false;
                 self.service.forget_lapsed(time, self.claim.limit);

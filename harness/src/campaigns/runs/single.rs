@@ -167,10 +167,8 @@ fn show_failed(args: &RunArgs, document: &VerdictDocument) {
 /// Shows what a plan tests, its warnings, and what it leaves out.
 pub(super) fn announce(plan: &Plan, screen: &Terminal, is_series: bool) {
     let mut system = plan.system().name().to_owned();
-    for (number, noun) in [(plan.shards, "shard"), (plan.relays, "relay")] {
-        if let Some(number) = number {
-            system += &format!(" · {}", counted(number.into(), noun));
-        }
+    for (noun, count) in plan.layers().counts() {
+        system += &format!(" · {}", counted(count.into(), noun));
     }
     let planned = Event::Planned {
         workload: plan.workload.clone(),

@@ -4,8 +4,7 @@
 //! suspects. A state may also have gone wrong long before it showed, so the search then widens to the earlier faults.
 
 use super::candidate::{delayed, healed, lead_in};
-use faults::class_name;
-use faults::{Capability, Counting, Entry, NodeKind, Receipt, Target, Trigger};
+use faults::{Capability, Counting, Entry, NodeKind, Receipt, Target, Trigger, class_name};
 use history::{Nanos, NodeId};
 use plans::Plan;
 use records::{Observation, Role};

@@ -122,8 +122,7 @@ fn settings(candidate: &Candidate, plan: &Plan) -> Vec<String> {
         settings.push(format!("the arguments {}", plan.without_secrets().arguments.join(" ")));
     }
 
-    settings.extend(plan.shards.map(|shards| counted(shards.into(), "shard")));
-    settings.extend(plan.relays.map(|relays| counted(relays.into(), "relay")));
+    settings.extend(plan.layers().counts().map(|(noun, count)| counted(count.into(), noun)));
     settings.extend(flag("bug", "the seeded bug {}"));
     settings.extend(flag("isolation", "isolation level {}"));
 

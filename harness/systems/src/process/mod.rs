@@ -9,7 +9,7 @@
 //! | `call` | how is a tool of this machine called? |
 //! | `commands` | how is a command of a system's file run? |
 //!
-//! Nodes are started by the supervisor in `deploy`. A model is started by `workloads`, because `reader` needs it
+//! Nodes are started by the supervisor in `deploy`. A model is started by `workloads`, because `verdict` needs it
 //! too, without Linux and Tokio.
 
 pub mod call;
@@ -20,8 +20,7 @@ mod program;
 mod subreaper;
 
 pub use child::ChildProcess;
-pub use commands::Background;
-pub use commands::run;
+pub use commands::{Background, run};
 pub(crate) use commands::{run_lasting, run_logged, run_until};
 pub use output::CommandOutput;
 pub(super) use output::OutputTail;

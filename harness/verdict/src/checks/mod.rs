@@ -33,11 +33,9 @@ mod tests;
 use super::Check;
 use super::evidence::RunEvidence;
 use super::evidence::facts::Facts;
-use super::failures::Finding;
-use super::failures::Gravity;
-use records::CrashKind;
-use records::Observation;
+use super::failures::{Finding, Gravity};
 use records::plan::built_in;
+use records::{CrashKind, Observation};
 use reference::restores;
 use reference::shards::{self, map_only_warning};
 

@@ -4,14 +4,12 @@
 //! A guess never accuses and never hides. If a history is invalid under one reading only, the verdict is unknown. If it
 //! is invalid under all of them, the verdict shows the anomaly that remains under the most plausible one.
 
-use super::Transactions;
 use super::collect::{Collected, collect};
 use super::initial::{self, Start};
 use super::judge::judge_collected;
 use super::order::{Reordered, reordered};
-use super::{cut, folding};
-use crate::TransactionVerdict;
-use crate::{DecodeError, JudgeOptions};
+use super::{Transactions, cut, folding};
+use crate::{DecodeError, JudgeOptions, TransactionVerdict};
 use checker::Verdict;
 use checker::transactions::DataType;
 use history::History;

@@ -1,8 +1,7 @@
 //! Tests that `guided` and `walk` find an order for legal histories with many open calls.
 
 use super::{Add, History, Read, UNENDED, guided, walk};
-use crate::sort;
-use crate::{Budget, Limits};
+use crate::{Budget, Limits, sort};
 
 /// Returns a legal history. Call number n takes effect at time `wide + n`. It starts up to `wide`
 /// earlier and ends up to `wide` later. Some adds have an unknown outcome, and half of those never

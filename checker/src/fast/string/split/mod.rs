@@ -23,10 +23,9 @@ mod places;
 
 use super::NAME;
 use super::texts::Texts;
-use crate::Finding;
 use crate::budget::{Budget, Halt};
 use crate::fast::layers::Span;
-use crate::sort;
+use crate::{Finding, sort};
 use partial::Sweep;
 use places::Places;
 

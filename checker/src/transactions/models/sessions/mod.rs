@@ -13,11 +13,10 @@ mod registers;
 
 use super::model::{Guarantees, Source};
 use crate::hash::Table;
-use crate::sort;
 use crate::transactions::anomaly::Access;
 use crate::transactions::cases::Finding;
 use crate::transactions::history::{DataType, History, KeyId, TxnId, ValueId};
-use crate::{Budget, Halt};
+use crate::{Budget, Halt, sort};
 use logs::{Logs, Past};
 use registers::WriteOrder;
 use std::collections::BTreeMap;

@@ -8,8 +8,7 @@ use crate::disk::model::content::{PAGE, SECTOR};
 use crate::disk::model::{Kind, ROOT, Tree};
 use crate::disk::states::{DividedWrite, Snapshots};
 use faults::disk::{LostData, LostFiles, Promises, Sightings, Torn, WatchCommand};
-use faults::{Moment, Random};
-use faults::{matches, path_kind};
+use faults::{Moment, Random, matches, path_kind};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 

@@ -18,7 +18,7 @@ pub(super) fn survey(
     cache: &Cache,
     load: LoadSystem,
 ) -> Result<(SharedSystem, HostFacts), Failure> {
-    let mut system = load(
+    let system = load(
         &Selection {
             name: cache.path(&copy.system).display().to_string(),
             program: copy.program.as_ref().map(|program| cache.path(program)),
@@ -27,11 +27,7 @@ pub(super) fn survey(
         },
         ClientKind::Unused,
     )?;
-    if let Some(scaling) = system.profile().scaling
-        && copy.has_shards
-    {
-        system = SharedSystem::Static(scaling.sharded);
-    }
+    let system = system.with_layers(copy.layers);
 
     let Installation { version, warning, .. } = system.check_side(Side::Nodes)?;
     mechanisms::packets::probe().map_err(|error| {

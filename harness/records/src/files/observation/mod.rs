@@ -329,7 +329,8 @@ pub enum Observed {
         is_final: bool,
     },
     /// The load alone kept writes from succeeding, and the clients have almost stopped. The attempt ends here.
-    RateLowered,
+    #[serde(rename = "rate-lowered")]
+    Overloaded,
     /// The cluster is proven to be stuck, and the harness kills these nodes to start them again.
     CureBegan { nodes: Vec<NodeId> },
     /// Those nodes are ready again, or have failed to start.

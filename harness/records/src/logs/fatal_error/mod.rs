@@ -8,10 +8,9 @@ use super::crash::LoggedCause;
 use super::frames::{self, Frame, Origin};
 use super::logged_error::{self, error_message, has_survived, is_notice};
 use super::prefix::is_prefix;
-use super::raisers;
 use super::report::{self, Report};
 use super::sanitizer::is_sanitizer_report;
-use super::unread;
+use super::{raisers, unread};
 use std::ops::Range;
 
 /// A message is cut after this many characters, and `…` marks the cut.

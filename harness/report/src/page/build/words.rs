@@ -48,8 +48,7 @@ fn cluster_facts(inputs: &PageInputs, plan: &PlanRecord) -> Vec<Fact> {
 
     facts.push(fact("nodes", plan.nodes));
     facts.extend(plan.placement().into_iter().map(|nodes| fact("host", nodes)));
-    facts.extend(plan.shards.map(|shards| fact("shards", shards)));
-    facts.extend(plan.relays.map(|relays| fact("relays", relays)));
+    facts.extend(plan.layers().counts().map(|(noun, count)| fact(&format!("{noun}s"), count)));
     facts.extend(plan.names_note().map(|how| fact("names", how)));
 
     let images = plan.containers.iter().flat_map(|containers| &containers.images);

@@ -48,7 +48,7 @@ pub(super) fn facts(inputs: &PageInputs, plan: &PlanRecord) -> Vec<Fact> {
 /// Returns when the clients worked at the final rate. `None` if that phase has no beginning or no end.
 fn work_phase(observations: &[Observation]) -> Option<Range<Nanos>> {
     let is_start = |seen: &Observation| {
-        matches!(seen.what, Observed::Phase { phase: Phase::Work } | Observed::RateLowered)
+        matches!(seen.what, Observed::Phase { phase: Phase::Work } | Observed::Overloaded)
     };
     let (start, later) = observations[observations.iter().rposition(is_start)?..].split_first()?;
     let end = later.iter().find(|seen| matches!(seen.what, Observed::Phase { .. }))?;
@@ -100,7 +100,7 @@ mod tests {
         let seen = |time, what| Observation { time: Nanos(time), what };
         let observations = [
             seen(1, Observed::Phase { phase: Phase::Work }),
-            seen(4, Observed::RateLowered),
+            seen(4, Observed::Overloaded),
             seen(9, Observed::Phase { phase: Phase::Heal }),
             seen(12, Observed::Phase { phase: Phase::Settle }),
         ];

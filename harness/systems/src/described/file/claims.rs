@@ -5,9 +5,8 @@ use super::client::ClientKey;
 use super::clocks::{ClockClaim, Tolerance};
 use super::entry::{Entry, Parsed};
 use crate::Profile;
-use faults::class_name;
 use faults::disk::Promises;
-use faults::{Budget, Capability, Fault, OwnClass};
+use faults::{Budget, Capability, Fault, OwnClass, class_name};
 use records::plan::ClaimPlan;
 
 /// The possible values of the key `powers`: the ways in which faults can act on the nodes.

@@ -431,7 +431,7 @@ fn a_service_that_has_worked_must_go_on_working() {
         (timeouts(), "invalid not-served", "the first write preceded the work"),
         (Run { is_claimed: false, ..timeouts() }, "unknown not-served", "no limit is claimed"),
         (timeouts().with(8..9, "write c ok"), "valid -", "a write succeeded in between"),
-        (timeouts().seen(15, Observed::RateLowered), "valid -", "the load was the cause"),
+        (timeouts().seen(15, Observed::Overloaded), "valid -", "the load was the cause"),
         (
             stalled(2..3, "write b info timeout").with(13..15, "write b info timeout"),
             "valid -",
