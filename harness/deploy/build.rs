@@ -1,10 +1,10 @@
-//! Compiles `shim/voidstar.c` into a shared object, which `src/containers/instrumented.rs` embeds.
+//! Compiles `assertion_library/voidstar.c` into a shared object, which `src/containers/instrumented.rs` embeds.
 
 use std::env;
 use std::path::PathBuf;
 use std::process::Command;
 
-const SOURCE: &str = "shim/voidstar.c";
+const SOURCE: &str = "assertion_library/voidstar.c";
 /// The object names no libc and no versions of symbols, so it loads beside any glibc and beside musl.
 const ANY_LIBC: &[&str] = &["-nostdlib", "-fno-stack-protector", "-Wl,-soname,libvoidstar.so"];
 

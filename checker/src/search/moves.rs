@@ -14,7 +14,7 @@ use crate::{Postcondition, Precondition};
 #[derive(Clone, Copy)]
 struct OpenNeeds {
     /// Whether some open call needs any state except the present one.
-    avoid_present: bool,
+    needs_other_state: bool,
     /// The entries of `needed_states` and `first_returning` with this stamp belong to the present
     /// configuration.
     stamp: u64,
@@ -75,7 +75,7 @@ impl Search<'_> {
         // Only entries with the new stamp are valid, so the tables need no clearing.
         self.stamp += 1;
         let stamp = self.stamp;
-        let mut avoid_present = false;
+        let mut needs_other_state = false;
         self.unused.clear();
 
         for number in 0..self.candidates.len() {
@@ -83,7 +83,7 @@ impl Search<'_> {
             let row = self.row(place);
             match row.needs {
                 Precondition::Exactly(state) => self.needed_states[state as usize] = stamp,
-                Precondition::AnythingBut(state) => avoid_present |= state == self.state,
+                Precondition::AnythingBut(state) => needs_other_state |= state == self.state,
                 Precondition::Nothing | Precondition::Unclear => {}
             }
 
@@ -92,6 +92,7 @@ impl Search<'_> {
                     self.unused.push(place);
                 }
             } else if !row.followed && self.may_follow(place) {
+                // Of interchangeable calls, only the one that returns first needs to be tried.
                 let first = &mut self.first_returning[row.class as usize];
                 let returned = |place: u32| self.problem.rows[place as usize].returned;
                 let (first_stamp, first_place) = *first;
@@ -109,7 +110,7 @@ impl Search<'_> {
                 }
             }
         }
-        OpenNeeds { avoid_present, stamp }
+        OpenNeeds { needs_other_state, stamp }
     }
 
     /// Returns the next unused call of a class of unknown outcome, if it is already invoked.
@@ -191,7 +192,7 @@ impl Search<'_> {
 
     /// Returns whether an open call would notice a change to `after` (the rule *nobody looks*).
     fn is_observed(&self, after: StateId, open_needs: OpenNeeds) -> bool {
-        open_needs.avoid_present
+        open_needs.needs_other_state
             || !self.rules.absorb
             || self.needed_states[after as usize] == open_needs.stamp
     }

@@ -58,17 +58,18 @@ impl EarlierCalls {
     ) -> CallDependencies {
         let started = history.calls.started_by(horizon);
         let first = started.saturating_sub(most).max(self.len);
-        let item = |place: usize| CallSummary::new(history, place, horizon);
-        let mut before: LeftOutCalls<Table<StateId, u64>> = LeftOutCalls::default();
+        let summarize = |place: usize| CallSummary::new(history, place, horizon);
+        // The calls before the window that `settled` does not cover.
+        let mut unsettled: LeftOutCalls<Table<StateId, u64>> = LeftOutCalls::default();
         let between = self.others.iter().copied().chain(self.len..first);
-        between.filter_map(item).for_each(|item| before.add(&item));
-        let mut items: Vec<CallSummary> = (first..started).filter_map(item).collect();
+        between.filter_map(summarize).for_each(|item| unsettled.add(&item));
+        let mut items: Vec<CallSummary> = (first..started).filter_map(summarize).collect();
         // Each call records the latest end among its possible dependencies before the window.
         for item in &mut items {
-            item.before = self.settled.latest_for(item).max(before.latest_for(item));
+            item.before = self.settled.latest_for(item).max(unsettled.latest_for(item));
         }
-        let is_window = first > 0;
-        CallDependencies::of(items, horizon, is_window)
+        let omits_earlier_calls = first > 0;
+        CallDependencies::of(items, horizon, omits_earlier_calls)
     }
 
     /// Returns how many steps [`Self::window`] takes.

@@ -20,7 +20,7 @@ mod receive;
 mod tests;
 mod writer;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::io;
 use std::sync::Arc;
 
@@ -129,7 +129,7 @@ impl SnapshotFiles {
     /// Describes the newest snapshot file, to offer it to another node.
     pub(crate) fn offer_newest(&self) -> Result<Offer, SnapshotError> {
         // The lock is needed because installing a newer snapshot removes the old file.
-        let _installing = self.installing();
+        let _installing = self.install.lock();
         let newest = self.newest()?;
         let missing = || self.failed("find", "a snapshot", io::ErrorKind::NotFound.into());
         let last = newest.ok_or_else(missing)?;
@@ -158,7 +158,7 @@ impl SnapshotFiles {
     /// Durably renames a synced file into place and removes older snapshots. If there is a newer
     /// snapshot, removes the file instead.
     fn install(&self, temporary: &str, last: Position) -> io::Result<()> {
-        let _installing = self.installing();
+        let _installing = self.install.lock();
         let newest = self.newest().map_err(io::Error::other)?;
         if newest.is_some_and(|newest| newest > last) {
             return self.disk.remove(temporary);
@@ -204,10 +204,6 @@ impl SnapshotFiles {
             return Err(self.damaged(name, message));
         }
         Ok((snapshot, store))
-    }
-
-    fn installing(&self) -> MutexGuard<'_, ()> {
-        self.install.lock()
     }
 
     fn failed(&self, action: &'static str, file: &str, source: io::Error) -> SnapshotError {

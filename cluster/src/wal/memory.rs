@@ -11,7 +11,7 @@
 //!   treated as written, and is lost at the next [`MemoryDisk::crash`] or [`MemoryDisk::evict`]
 //!   unless it is written again.
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -67,9 +67,9 @@ impl MemoryDisk {
     /// Simulates a power failure in which the removal of `name`, if there was one, has overtaken
     /// the earlier changes of the directory.
     pub(crate) fn crash_after_removal(&self, name: &str) {
-        let is_removed = !self.inner().names.contains_key(name);
+        let is_removed = !self.inner.lock().names.contains_key(name);
         if is_removed {
-            self.inner().durable_names.remove(name);
+            self.inner.lock().durable_names.remove(name);
         }
         self.crash();
     }
@@ -77,7 +77,7 @@ impl MemoryDisk {
     /// Simulates a power failure in the middle of writes. `kept` maps the length of each unsynced
     /// write to the number of bytes that survive.
     pub(crate) fn crash_torn(&self, mut kept: impl FnMut(usize) -> usize) {
-        let mut inner = self.inner();
+        let mut inner = self.inner.lock();
         inner.names = inner.durable_names.clone();
         for file in &mut inner.files {
             for Range { start, end } in std::mem::take(&mut file.dirty) {
@@ -92,7 +92,7 @@ impl MemoryDisk {
     /// Drops clean data from the simulated page cache, so that it is read from the disk again. The
     /// data of a failed sync is then lost.
     pub(crate) fn evict(&self) {
-        for file in &mut self.inner().files {
+        for file in &mut self.inner.lock().files {
             let mut now = file.durable.clone();
             now.resize(file.now.len(), 0);
             for range in &file.dirty {
@@ -105,17 +105,17 @@ impl MemoryDisk {
     /// Makes all mutating operations (writes, syncs, renames and so on) fail after this many more,
     /// until [`MemoryDisk::crash`] or [`MemoryDisk::revive`].
     pub(crate) fn fail_after(&self, changes: u64) {
-        self.inner().left = Some(changes);
+        self.inner.lock().left = Some(changes);
     }
 
     /// Makes operations succeed again, as after a process restart. Written data is still there.
     pub(crate) fn revive(&self) {
-        self.inner().left = None;
+        self.inner.lock().left = None;
     }
 
     /// Checks whether the limit of [`MemoryDisk::fail_after`] has been reached.
     pub(crate) fn has_failed(&self) -> bool {
-        self.inner().left == Some(0)
+        self.inner.lock().left == Some(0)
     }
 
     /// Restarts the disk after a power failure or a process kill. Returns whether the limit of
@@ -132,39 +132,39 @@ impl MemoryDisk {
 
     /// While `lying` is true, `sync` succeeds without doing anything.
     pub(crate) fn ignore_syncs(&self, lying: bool) {
-        self.inner().ignore_syncs = lying;
+        self.inner.lock().ignore_syncs = lying;
     }
 
     /// Makes all further file syncs fail.
     pub(crate) fn fail_syncs(&self) {
-        self.inner().fail_syncs = true;
+        self.inner.lock().fail_syncs = true;
     }
 
     /// Makes one file sync fail, after `others` successful ones. The data can still be read, but
     /// later syncs succeed without writing it.
     pub(crate) fn fail_sync(&self, others: u64) {
-        self.inner().fail_sync = Some(others);
+        self.inner.lock().fail_sync = Some(others);
     }
 
     /// Limits the total size of all files, or removes the limit.
     pub(crate) fn limit(&self, capacity: Option<u64>) {
-        self.inner().capacity = capacity;
+        self.inner.lock().capacity = capacity;
     }
 
     /// Fills the disk. Space that is freed later can be used.
     pub(crate) fn fill(&self) {
-        let mut inner = self.inner();
+        let mut inner = self.inner.lock();
         inner.capacity = Some(inner.used());
     }
 
     /// While `stalled` is true, file syncs block.
     pub(crate) fn stall(&self, stalled: bool) {
-        self.inner().stalled = stalled;
+        self.inner.lock().stalled = stalled;
     }
 
     /// Returns the number of file syncs.
     pub(crate) fn syncs(&self) -> u64 {
-        self.inner().syncs
+        self.inner.lock().syncs
     }
 
     /// Durably replaces the content of a file, to simulate corruption.
@@ -178,7 +178,7 @@ impl MemoryDisk {
     }
 
     fn set(&self, name: &str, bytes: Vec<u8>, grows: bool) {
-        let mut inner = self.inner();
+        let mut inner = self.inner.lock();
         let id = inner.files.len();
         inner.files.push(Content { grows, now: bytes.clone(), durable: bytes, dirty: Vec::new() });
         inner.names.insert(name.to_owned(), id);
@@ -187,24 +187,20 @@ impl MemoryDisk {
 
     /// Returns a copy of the durable content, for [`MemoryDisk::restore`].
     pub(crate) fn image(&self) -> Vec<(String, Vec<u8>)> {
-        let inner = self.inner();
+        let inner = self.inner.lock();
         let named = inner.durable_names.iter();
         named.map(|(name, id)| (name.clone(), inner.files[*id].durable.clone())).collect()
     }
 
     /// Replaces the whole content with an earlier copy.
     pub(crate) fn restore(&self, image: Vec<(String, Vec<u8>)>) {
-        let mut inner = self.inner();
+        let mut inner = self.inner.lock();
         inner.names.clear();
         inner.durable_names.clear();
         drop(inner);
         for (name, bytes) in image {
             self.put(&name, bytes);
         }
-    }
-
-    fn inner(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock()
     }
 }
 
@@ -256,16 +252,16 @@ impl Disk for MemoryDisk {
     }
 
     fn names(&self) -> io::Result<Vec<String>> {
-        Ok(self.inner().names.keys().cloned().collect())
+        Ok(self.inner.lock().names.keys().cloned().collect())
     }
 
     fn read(&self, name: &str) -> io::Result<Vec<u8>> {
-        let inner = self.inner();
+        let inner = self.inner.lock();
         Ok(inner.files[inner.id(name)?].now.clone())
     }
 
     fn create(&self, name: &str, size: u64) -> io::Result<Box<dyn DiskFile>> {
-        let mut inner = self.inner();
+        let mut inner = self.inner.lock();
         inner.change()?;
         inner.names.remove(name);
         inner.space(size)?;
@@ -279,7 +275,7 @@ impl Disk for MemoryDisk {
     }
 
     fn create_empty(&self, name: &str) -> io::Result<Box<dyn DiskFile>> {
-        let mut inner = self.inner();
+        let mut inner = self.inner.lock();
         inner.change()?;
         let id = inner.files.len();
         inner.files.push(Content { grows: true, ..Content::default() });
@@ -298,12 +294,12 @@ impl Disk for MemoryDisk {
     }
 
     fn open(&self, name: &str) -> io::Result<Box<dyn DiskFile>> {
-        let id = self.inner().id(name)?;
+        let id = self.inner.lock().id(name)?;
         Ok(Box::new(MemoryFile { disk: self.clone(), id }))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        let mut inner = self.inner();
+        let mut inner = self.inner.lock();
         inner.change()?;
         let id = inner.id(from)?;
         inner.names.remove(from);
@@ -312,7 +308,7 @@ impl Disk for MemoryDisk {
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        let mut inner = self.inner();
+        let mut inner = self.inner.lock();
         inner.change()?;
         inner.id(name)?;
         inner.names.remove(name);
@@ -320,7 +316,7 @@ impl Disk for MemoryDisk {
     }
 
     fn sync(&self) -> io::Result<()> {
-        let mut inner = self.inner();
+        let mut inner = self.inner.lock();
         inner.change()?;
         inner.durable_names = inner.names.clone();
         Ok(())
@@ -334,7 +330,7 @@ struct MemoryFile {
 
 impl DiskFile for MemoryFile {
     fn write(&mut self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        let mut inner = self.disk.inner();
+        let mut inner = self.disk.inner.lock();
         inner.change()?;
         let start = offset as usize;
         let end = start + bytes.len();
@@ -353,11 +349,11 @@ impl DiskFile for MemoryFile {
     }
 
     fn sync(&mut self) -> io::Result<()> {
-        let mut inner = self.disk.inner();
+        let mut inner = self.disk.inner.lock();
         while inner.stalled {
             drop(inner);
             thread::sleep(Duration::from_millis(1));
-            inner = self.disk.inner();
+            inner = self.disk.inner.lock();
         }
 
         inner.change()?;

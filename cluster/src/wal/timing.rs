@@ -3,7 +3,7 @@
 //! A histogram learns of a sync only when the sync ends. The start of the running sync is therefore
 //! kept too, so that a disk that hangs can be seen while it hangs.
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -37,13 +37,13 @@ impl Default for SyncTimer {
 impl SyncTimer {
     /// Notes that the log begins to use the disk.
     pub(super) fn start(&self, now: Instant) {
-        *self.started() = Some(now);
+        *self.started.lock() = Some(now);
     }
 
     /// Notes that the log is done with the disk. On a full disk it may have synced nothing, which
     /// must not count as a fast sync.
     pub(super) fn stop(&self, has_synced: bool) {
-        if let Some(start) = self.started().take()
+        if let Some(start) = self.started.lock().take()
             && has_synced
         {
             self.durations.observe(start.elapsed().as_secs_f64());
@@ -52,10 +52,6 @@ impl SyncTimer {
 
     /// Returns how long the running group commit has taken so far; zero if none is running.
     pub(crate) fn running(&self) -> Duration {
-        self.started().map_or(Duration::ZERO, |start| start.elapsed())
-    }
-
-    fn started(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.started.lock()
+        self.started.lock().map_or(Duration::ZERO, |start| start.elapsed())
     }
 }

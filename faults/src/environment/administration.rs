@@ -23,7 +23,7 @@ impl fmt::Display for Member {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.incarnation {
             0 => self.node.fmt(f),
-            incarnation => write!(f, "{}, life {}", self.node, incarnation + 1),
+            incarnation => write!(f, "{}, incarnation {}", self.node, incarnation + 1),
         }
     }
 }

@@ -75,7 +75,7 @@ impl Nemesis {
     /// the user has not written is recorded in [`Environment::moments`].
     ///
     /// No further fault is injected if the cluster does not recover ([`Run::recovered`](crate::Run::recovered)), or if a fault could
-    /// not be healed. After the planned time, the environment may ask for [more](Environment::further_round).
+    /// not be healed. After the planned time, the environment may ask for [more](crate::Run::further_round).
     ///
     /// To measure a failover, `await_takeover` is called when a node is about to be cut off or stopped. It completes
     /// with the time that other nodes needed to take over, or with `None` if they did not miss the node. It may never

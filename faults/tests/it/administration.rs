@@ -27,7 +27,7 @@ async fn a_node_is_replaced_by_another_member() {
     let stage = FakeEnvironment::new(3);
     let receipt = play_fault(&stage, "membership", Target::Leader).await;
     assert!(receipt.effective, "{}", receipt.reason);
-    assert_eq!(receipt.reason, "n2 left as of entry 1; n2, life 2 votes as of entry 3");
+    assert_eq!(receipt.reason, "n2 left as of entry 1; n2, incarnation 2 votes as of entry 3");
     let golden = "0 n2 leads
  1000 start membership 1
  1020 remove n2

@@ -74,7 +74,7 @@ pub enum DeployError {
     #[error(
         "{node} was replaced {incarnations} times, and its peers know of no further replacement"
     )]
-    NoMoreLives {
+    NoMoreIncarnations {
         /// The node.
         node: NodeId,
         /// How many times the node has been replaced.

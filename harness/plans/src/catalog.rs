@@ -95,4 +95,17 @@ mod tests {
             assert_eq!(known.has_protocol_check, (profile.nodes.protocol_marks)("").is_some());
         }
     }
+
+    #[test]
+    fn a_file_that_names_its_own_program_refuses_another() {
+        let file = tempfile::NamedTempFile::with_suffix(".toml").unwrap();
+        let text = "name = 'one'\nabout = 'x'\nstart = ['sh']\nclient = ['sh']\nports.client = 2\n";
+        std::fs::write(&file, text).unwrap();
+        let selection = Selection::named(file.path().to_str().unwrap());
+        assert_eq!(load(&selection, ClientKind::Program).unwrap().name(), "one");
+
+        let with_program = Selection { program: Some("x".into()), ..selection };
+        let refused = load(&with_program, ClientKind::Program).err().unwrap();
+        assert!(refused.message.starts_with("`--bin`: what `"), "{refused}");
+    }
 }

@@ -4,8 +4,8 @@
 //! together. Every invalid argument becomes a [`Failure`](records::values::exit::Failure) with one sentence, often a hint, and
 //! exit code 254.
 //!
-//! `exact`, `store` and `scaffold` declare their own flags. The module is not part of `commands`, because `batch` parses
-//! the command lines of its runs too.
+//! `exact`, `scaffold` and the crate `tools` declare their own flags. The module is not part of `commands`, because
+//! `batch` parses the command lines of its runs too.
 
 #[cfg(test)]
 #[cfg(feature = "reference")]

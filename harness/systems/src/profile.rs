@@ -3,7 +3,7 @@
 use super::compose::Recognizer;
 use super::{
     Administrator, BugCount, ClientProfile, Companion, FaultProfile, NodeCommand, NodeProfile,
-    Scaling, SeededBug, System, Timing, WatchGroups,
+    Scaling, SeededBug, Timing, WatchGroups,
 };
 use std::io;
 use std::net::SocketAddrV4;

@@ -90,11 +90,15 @@ fn an_invalid_history_shows_its_proof() {
 /// A killed writer leaves half a line at the end. That line is not judged, so the verdict is unknown instead of
 /// valid.
 #[test]
-fn what_was_left_out_or_shows_nothing_does_not_pass() {
+fn a_torn_last_line_or_no_successful_operation_makes_the_verdict_unknown() {
     let place = Place::new();
     let whole = read_after_two_writes("3");
     place.file("h.jsonl", whole.trim_end());
-    assert_eq!(place.harness("check h.jsonl").code, 1, "only the newline is missing");
+    assert_eq!(
+        place.harness("check h.jsonl").code,
+        1,
+        "a whole line without its newline is judged, and has the stale read"
+    );
 
     // The cut line is the answer of the stale read, so the rest shows no violation.
     place.file("torn.jsonl", &whole[..whole.len() - 9]);

@@ -236,8 +236,9 @@ mod tests {
     }
 
     #[test]
-    fn no_run_passes_for_a_crash_whose_id_no_run_can_get() {
-        // A crash as three releases stored it. Today's runs can get only the id of the first.
+    fn an_old_crash_without_a_comparable_id_stays_untested() {
+        // A crash as three releases stored it. Today's runs can get only the id of the first: 0.8.0 stored the
+        // signature as one text, without its parts, and 0.6.0 only a message.
         let current = Finding::of_output(&["Shutting down".to_owned()]);
         let signature = Signature::new(FailureKind::Crash, "Shutting down ·");
         let without_parts = Finding::new(signature, Gravity::Crash, "a node crashed");

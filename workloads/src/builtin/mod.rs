@@ -1,7 +1,7 @@
 //! The built-in workloads, one module for each family. `counter` is the shortest example of a workload that is judged by
 //! a sequential specification, and `unique_ids` of one that checks its own invariant.
 //!
-//! A new workload needs its own file and one line here.
+//! A new workload needs its own file and one line here. `CONTRIBUTING.md` names the tests that need a row for it.
 
 pub mod api;
 

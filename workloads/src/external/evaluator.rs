@@ -6,7 +6,7 @@
 
 use super::program::{Outcomes, Program, clipped};
 use checker::{CheckResult, Halt, Verdict};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -178,10 +178,6 @@ impl Evaluator {
         })
     }
 
-    fn tables(&self) -> MutexGuard<'_, Tables> {
-        self.tables.lock()
-    }
-
     /// Runs `work`, and asks no further step once `stop` returns true. The search polls `stop` only after many steps,
     /// which a slow program makes too rare.
     pub(super) fn watching<T>(
@@ -203,15 +199,15 @@ impl Evaluator {
 
     /// Returns the number of a state or a result, given as compact JSON.
     pub(super) fn intern(&self, text: &str) -> TextId {
-        self.tables().intern(text)
+        self.tables.lock().intern(text)
     }
 
     pub(super) fn text(&self, id: TextId) -> Arc<str> {
-        Arc::clone(&self.tables().texts[id as usize])
+        Arc::clone(&self.tables.lock().texts[id as usize])
     }
 
     pub(super) fn is_ambiguous(&self) -> bool {
-        self.tables().is_ambiguous
+        self.tables.lock().is_ambiguous
     }
 
     /// Returns the input with these `fields`, and the position of its operation among the decoded ones. Only the inputs
@@ -224,7 +220,7 @@ impl Evaluator {
         may_happen: bool,
         describe: impl FnOnce() -> (String, bool),
     ) -> (Arc<Input>, usize) {
-        let Tables { inputs, input_ids, sequence, bytes, .. } = &mut *self.tables();
+        let Tables { inputs, input_ids, sequence, bytes, .. } = &mut *self.tables.lock();
         let id = *input_ids.entry(fields).or_insert_with_key(|fields| {
             let id = inputs.len() as u32;
             let (text, is_read) = describe();
@@ -250,7 +246,7 @@ impl Evaluator {
         input: u32,
         position: usize,
     ) -> Option<OutcomeIds> {
-        let tables = &mut *self.tables();
+        let tables = &mut *self.tables.lock();
         if let Some(known) = tables.outcomes.get(&(state, input)) {
             return Some(Arc::clone(known));
         }
@@ -285,7 +281,7 @@ impl Evaluator {
     /// Asks steps a second time and in reverse order, and fails the program if an answer differs. A violation rests on
     /// every step that was asked. For a valid history, a sample is asked.
     pub(super) fn ask_again(&self, verdict: Verdict) {
-        let tables = &mut *self.tables();
+        let tables = &mut *self.tables.lock();
         let stride = match verdict {
             Verdict::Valid => tables.asked.len() / REPEATED_STEPS + 1,
             Verdict::Invalid => 1,
@@ -321,7 +317,7 @@ impl Evaluator {
         let reason = match halt {
             Halt::Bytes => format!(
                 "the {} states and results of the model need more than {} MiB, so its states may grow without bound",
-                self.tables().texts.len(),
+                self.tables.lock().texts.len(),
                 self.limit_bytes >> 20
             ),
             _ => "the check was stopped before this key was decided".to_owned(),

@@ -76,6 +76,7 @@ fn strings_of_few_texts_are_decided() {
 
 #[test]
 fn strings_of_nested_texts_are_decided() {
+    // Some texts consist of others, so a read can be split into appends in many ways.
     assert_decided(&["a", "ab", "b", "ba", "bba", "aab", "c", "ca", "cab"]);
 }
 

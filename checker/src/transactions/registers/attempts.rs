@@ -87,9 +87,11 @@ impl Attempts<'_> {
                     && self.halted.contains(&(*level, Halt::Steps))
             });
             let can_confirm_asked = levels.iter().any(|level| implies_asked(*level));
-            if is_strict_asked || !can_confirm_asked || budget.spend(0).is_err() {
+            let is_budget_spent = budget.spend(0).is_err();
+            if is_strict_asked || !can_confirm_asked || is_budget_spent {
                 return;
             }
+            // The last level need not take turns.
             steps = if levels.len() == 1 { u64::MAX } else { steps.saturating_mul(GROWTH) };
         }
     }

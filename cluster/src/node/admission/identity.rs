@@ -24,7 +24,7 @@
 //! identity = "RAFTNODE" format:u32 count:u32 own:u64 (id:u64 identity:u64)* crc:u32      see `record`
 //! ```
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
 use std::io;
@@ -84,12 +84,12 @@ impl Identities {
 
     /// Returns the known identities of the other members.
     pub(crate) fn of_members(&self) -> BTreeMap<NodeId, u64> {
-        self.inner.known().identities.clone()
+        self.inner.known.lock().identities.clone()
     }
 
     /// Checks whether `id` is a member with an unknown identity.
     pub(crate) fn lacks(&self, id: NodeId) -> bool {
-        let known = self.inner.known();
+        let known = self.inner.known.lock();
         known.members.contains(&id) && !known.identities.contains_key(&id)
     }
 
@@ -97,7 +97,7 @@ impl Identities {
     /// seen. They are persisted, on another thread, before this returns.
     pub(crate) async fn adopt(&self, mut theirs: BTreeMap<NodeId, u64>) {
         {
-            let known = self.inner.known();
+            let known = self.inner.known.lock();
             theirs.retain(|id, identity| {
                 known.members.contains(id) && known.identities.get(id) != Some(&*identity)
             });
@@ -113,7 +113,7 @@ impl Identities {
     /// in the background. Otherwise the old identity would be reloaded at the next restart, and a
     /// new node with the same id would be rejected forever.
     pub(crate) fn set_configuration(&self, configuration: &Configuration) {
-        let mut known = self.inner.known();
+        let mut known = self.inner.known.lock();
         known.members = configuration.members();
         let KnownMembers { members, identities } = &mut *known;
         let before = identities.len();
@@ -129,7 +129,7 @@ impl Identities {
     /// Checks whether to accept a message with this id and identity. A member's first identity is
     /// persisted, on another thread, before this returns.
     pub(crate) async fn accepts(&self, id: NodeId, identity: u64) -> bool {
-        if let Some(answer) = self.inner.known().accepts(id, identity) {
+        if let Some(answer) = self.inner.known.lock().accepts(id, identity) {
             return answer;
         }
         let inner = Arc::clone(&self.inner);
@@ -158,16 +158,12 @@ impl KnownMembers {
 }
 
 impl Inner {
-    fn known(&self) -> MutexGuard<'_, KnownMembers> {
-        self.known.lock()
-    }
-
     /// Persists the first identity of a member. Returns whether to accept its message, which is
     /// false only if another identity was stored meanwhile.
     fn remember(&self, id: NodeId, identity: u64) -> bool {
         let _saving = self.saving.lock();
         let mut identities = {
-            let known = self.known();
+            let known = self.known.lock();
             if let Some(answer) = known.accepts(id, identity) {
                 return answer;
             }
@@ -180,7 +176,7 @@ impl Inner {
         }
 
         {
-            let mut known = self.known();
+            let mut known = self.known.lock();
             // The node may have left the configuration while the file was written. Its identity
             // must then be forgotten.
             if known.members.contains(&id) {
@@ -196,7 +192,7 @@ impl Inner {
     fn adopt(&self, theirs: BTreeMap<NodeId, u64>) {
         let _saving = self.saving.lock();
         {
-            let mut known = self.known();
+            let mut known = self.known.lock();
             let KnownMembers { members, identities } = &mut *known;
             identities.extend(theirs.into_iter().filter(|(id, _)| members.contains(id)));
         }
@@ -211,7 +207,7 @@ impl Inner {
 
     /// Writes the file. The caller must hold the lock `saving`.
     fn write_known(&self) {
-        let identities = self.known().identities.clone();
+        let identities = self.known.lock().identities.clone();
         if let Err(error) = save(&*self.disk, self.own, &identities) {
             warning!("a change of the known identities will be lost at a restart: {error}");
         }
@@ -270,7 +266,7 @@ mod tests {
         identities.set_configuration(&Configuration::of([1, 2]));
         assert!(identities.accepts(2, 78).await, "the id was free");
         assert!(
-            !open(&disk).inner.known().accepts(2, 77).unwrap(),
+            !open(&disk).inner.known.lock().accepts(2, 77).unwrap(),
             "the file holds the new identity"
         );
     }
@@ -297,7 +293,7 @@ mod tests {
         identities.set_configuration(&Configuration::of([1, 2]));
         // Wait for the file without calling `accepts`, which would store the identity of the new
         // node.
-        until(|| open(&disk).inner.known().identities.is_empty()).await;
+        until(|| open(&disk).inner.known.lock().identities.is_empty()).await;
         let identities = open(&disk);
         identities.set_configuration(&Configuration::of([1, 2]));
         assert!(identities.accepts(2, 78).await, "the old identity came back");
@@ -321,8 +317,8 @@ mod tests {
         identities.set_configuration(&Configuration::of([1]));
         disk.stall(false);
         assert!(admitting.await.unwrap(), "who is no member is believed");
-        assert!(identities.inner.known().identities.is_empty());
-        assert!(open(&disk).inner.known().identities.is_empty());
+        assert!(identities.inner.known.lock().identities.is_empty());
+        assert!(open(&disk).inner.known.lock().identities.is_empty());
     }
 
     #[tokio::test]

@@ -4,7 +4,7 @@
 //! into a bounded [`Feed`] in the iteration that applies them, before a snapshot can discard them.
 //! The log is never kept for a backup: a backup that falls behind both its feed and the log ends.
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -68,7 +68,7 @@ impl Feed {
     /// # Errors
     /// Returns an error if all entries were taken and no more will come.
     pub(crate) fn take(&self) -> Result<Vec<Entry>, Error> {
-        let mut backlog = self.backlog();
+        let mut backlog = self.0.lock();
         let mut batch = Vec::new();
         let mut bytes = 0;
         while bytes < BATCH_BYTES_MAX
@@ -90,7 +90,7 @@ impl Feed {
     /// `after`. Returns false if the feed has ended: the log does not continue `after`, or the
     /// backup is gone.
     fn fill(&self, after: &mut Position, raft: &Raft) -> bool {
-        let mut backlog = self.backlog();
+        let mut backlog = self.0.lock();
         if raft.applied() >= after.index {
             // Applied entries are the same on all nodes, so another term means another cluster.
             backlog.error = match raft.term_at(after.index) {
@@ -116,11 +116,7 @@ impl Feed {
 
     /// Returns the index of the last entry that was taken, if the feed is filled up to `after`.
     fn last_taken(&self, after: Position) -> Index {
-        self.backlog().entries.front().map_or(after.index, |entry| entry.index - 1)
-    }
-
-    fn backlog(&self) -> MutexGuard<'_, Backlog> {
-        self.0.lock()
+        self.0.lock().entries.front().map_or(after.index, |entry| entry.index - 1)
     }
 }
 

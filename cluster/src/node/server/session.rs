@@ -18,7 +18,7 @@
 //! Concurrent calls on a stream have no defined order: two writes to the same key can be applied in
 //! either order, like two concurrent unary calls.
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::fmt;
 use std::future::poll_fn;
@@ -110,10 +110,6 @@ impl OutboxState {
 }
 
 impl Outbox {
-    fn state(&self) -> MutexGuard<'_, OutboxState> {
-        self.state.lock()
-    }
-
     /// Records the metrics of a call, and queues its answer for the transport.
     fn push(&self, (id, weight, arrival): (u64, usize, Arrival), answer: session_response::Answer) {
         match &answer {
@@ -124,7 +120,7 @@ impl Outbox {
                 self.driver.metrics.record(arrival, answer)
             }
         }
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.answers.push_back((weight, SessionResponse { id, answer: Some(answer) }));
         state.changed();
     }
@@ -148,7 +144,7 @@ impl Stream for SessionStream {
     type Item = Result<SessionResponse, Status>;
 
     fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        self.outbox.state().poll_answer(context).map(|answer| answer.map(Ok))
+        self.outbox.state.lock().poll_answer(context).map(|answer| answer.map(Ok))
     }
 }
 
@@ -168,13 +164,13 @@ pub(super) fn serve(
 /// Reads calls until the client ends the stream or disconnects.
 async fn read(outbox: Arc<Outbox>, mut calls: Streaming<SessionRequest>) {
     loop {
-        poll_fn(|context| outbox.state().poll_capacity(context)).await;
+        poll_fn(|context| outbox.state.lock().poll_capacity(context)).await;
         let Ok(Some(call)) = calls.message().await else { break };
         let weight = if has_large_answer(&call) { LARGE_CALL } else { 1 };
-        outbox.state().outstanding += weight;
+        outbox.state.lock().outstanding += weight;
         start_call(&outbox, call, weight).await;
     }
-    let mut state = outbox.state();
+    let mut state = outbox.state.lock();
     state.finished = true;
     state.changed();
 }

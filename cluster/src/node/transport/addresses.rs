@@ -7,7 +7,7 @@
 //! A lagging node needs the reported address to answer a leader that is not in its configuration
 //! yet. Otherwise it would never learn of that leader. An address does not make a node a member.
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -39,13 +39,9 @@ impl AddressBook {
         AddressBook { inner: Arc::new(Mutex::new(inner)) }
     }
 
-    fn inner(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock()
-    }
-
     /// Returns the address of a node, if known.
     pub(crate) fn get(&self, id: NodeId) -> Option<SocketAddr> {
-        let inner = self.inner();
+        let inner = self.inner.lock();
         [&inner.from_settings, &inner.from_configuration, &inner.reported]
             .into_iter()
             .find_map(|m| m.get(&id).copied())
@@ -55,22 +51,22 @@ impl AddressBook {
     pub(crate) fn set_configuration(&self, configuration: &Configuration) {
         let parsed = configuration.addresses.iter();
         let parsed = parsed.filter_map(|(id, address)| Some((*id, address.parse().ok()?)));
-        self.inner().from_configuration = parsed.collect();
+        self.inner.lock().from_configuration = parsed.collect();
     }
 
     /// Stores the address that a connecting node reported for itself.
     pub(crate) fn report(&self, id: NodeId, address: SocketAddr) {
-        insert_bounded(&mut self.inner().reported, id, address);
+        insert_bounded(&mut self.inner.lock().reported, id, address);
     }
 
     /// Stores the client address that a connecting node reported for itself.
     pub(crate) fn report_client(&self, id: NodeId, address: SocketAddr) {
-        insert_bounded(&mut self.inner().clients, id, address);
+        insert_bounded(&mut self.inner.lock().clients, id, address);
     }
 
     /// Returns the client address of a node, if it has reported one.
     pub(crate) fn client(&self, id: NodeId) -> Option<SocketAddr> {
-        self.inner().clients.get(&id).copied()
+        self.inner.lock().clients.get(&id).copied()
     }
 }
 

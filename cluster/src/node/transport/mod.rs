@@ -14,7 +14,7 @@
 pub(super) mod addresses;
 mod frames;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -336,14 +336,10 @@ impl<M: Streamed> Queue<M> {
         Queue { inner: Arc::new(Mutex::new(state)) }
     }
 
-    fn waiting(&self) -> MutexGuard<'_, QueueState<M>> {
-        self.inner.lock()
-    }
-
     /// Adds a message, and drops the oldest ones while the queue exceeds its limits.
     fn push(&self, weight: usize, message: M) {
         message.tap(Step::Sent);
-        let mut waiting = self.waiting();
+        let mut waiting = self.inner.lock();
         waiting.messages.push_back((weight, message));
         waiting.bytes += weight;
         while waiting.messages.len() > QUEUE_MESSAGES || waiting.bytes > QUEUE_BYTES {
@@ -358,7 +354,7 @@ impl<M: Streamed> Queue<M> {
 
     /// Starts a new stream that sends `hello` first, and ends the previous one.
     fn stream(&self, hello: M) -> QueueStream<M> {
-        let mut waiting = self.waiting();
+        let mut waiting = self.inner.lock();
         waiting.stream += 1;
         if let Some(waker) = waiting.waker.take() {
             waker.wake();
@@ -381,7 +377,7 @@ impl<M: Streamed> Stream for QueueStream<M> {
         if let Some(hello) = self.hello.take() {
             return Poll::Ready(Some(hello));
         }
-        let mut waiting = self.queue.waiting();
+        let mut waiting = self.queue.inner.lock();
         // This stream ends if a newer stream has taken over the queue.
         if waiting.stream != self.number {
             return Poll::Ready(None);

@@ -255,7 +255,7 @@ mod tests {
 
         let proof = prove(&seen(&without, &gone), std::slice::from_ref(&new), &with);
         assert!(proof.effective, "{}", proof.reason);
-        assert_eq!(proof.reason, "n2 left as of entry 7; n2, life 2 votes as of entry 9");
+        assert_eq!(proof.reason, "n2 left as of entry 7; n2, incarnation 2 votes as of entry 9");
 
         let still = members(7, &[(1, 0), (2, 0), (3, 0)]);
         let older = members(6, &[(1, 0), (2, 1), (3, 0)]);

@@ -317,12 +317,13 @@ impl<'a> Generator<'a> {
     /// as long as usual.
     fn play_row(&mut self, place: usize, attempt: u32, left: Duration) -> Option<Round> {
         let mut entries = self.draw_entries(place)?;
-        let Row { recipe, subject, kind, ref classes, .. } = self.table[place];
+        let Row { recipe, subject, kind, .. } = self.table[place];
         let settings = &self.kinds[kind];
 
         if let [entry] = &mut entries[..] {
             entry.duration *= attempt;
-            // In many systems only the leader dials, so a fault of the calls to it has nothing to act on.
+            // In many systems only the leader dials, so a fault of the calls to it has nothing to act on. Every second
+            // attempt therefore hits a follower.
             let is_built_in = subject.is_some_and(|fault| !fault.class().is_own);
             if is_built_in
                 && attempt.is_multiple_of(2)
@@ -342,7 +343,21 @@ impl<'a> Generator<'a> {
 
         let name = subject.map_or(recipe.name, |fault| fault.name()).to_owned();
         let mut round = Round { name, schedule: Schedule { entries } };
-        let is_measuring = self.failover.is_measured_by(&round);
+        self.fit(&mut round, place, attempt, left)?;
+
+        self.table[place].is_played = true;
+        self.last = Some(place);
+        if let Some(attempts) = subject.and_then(|fault| self.untested.get_mut(fault.name())) {
+            *attempts += 1;
+        }
+        Some(round)
+    }
+
+    /// Shortens a single fault to the time that its round may take. Returns `None` if the round does not fit.
+    fn fit(&self, round: &mut Round, place: usize, attempt: u32, left: Duration) -> Option<()> {
+        let Row { recipe, subject, kind, ref classes, .. } = self.table[place];
+        let settings = &self.kinds[kind];
+        let is_measuring = self.failover.is_measured_by(round);
         if is_measuring {
             round.schedule.entries[0].duration =
                 self.failover.longest_wait(settings.work.max(left));
@@ -356,30 +371,29 @@ impl<'a> Generator<'a> {
         let is_needed =
             classes.iter().any(|class| self.owes_class(class)) || attempt > 1 || is_first_outage;
         let spare = left.saturating_sub(TIME_PER_CLASS * others);
-        let room = if is_needed { spare.max(left / (2 * others + 1)) } else { spare };
+        // A needed round gets at least half as much time as each of these classes.
+        let time_limit = if is_needed { spare.max(left / (2 * others + 1)) } else { spare };
 
-        let may_be_cut = (is_measuring && self.failover.must_measure())
+        let accepts_any_length = (is_measuring && self.failover.must_measure())
             || (is_needed && subject.is_some())
             || is_first_outage;
         if let [entry] = &mut round.schedule.entries[..]
-            && (may_be_cut || is_measuring)
+            && (accepts_any_length || is_measuring)
         {
-            let least =
-                if may_be_cut { Duration::from_millis(1) } else { self.failover.assumed() * 3 / 2 };
-            entry.shorten(room);
+            // A measurement that can wait is played only if it outlasts the assumed failover by half.
+            let least = if accepts_any_length {
+                Duration::from_millis(1)
+            } else {
+                self.failover.assumed() * 3 / 2
+            };
+            entry.shorten(time_limit);
             if entry.duration < least {
                 return None;
             }
-        } else if round.length() > room.min(SHORT_ROUND.max(settings.work.max(left) / 3)) {
+        } else if round.length() > time_limit.min(SHORT_ROUND.max(settings.work.max(left) / 3)) {
             return None;
         }
-
-        self.table[place].is_played = true;
-        self.last = Some(place);
-        if let Some(attempts) = subject.and_then(|fault| self.untested.get_mut(fault.name())) {
-            *attempts += 1;
-        }
-        Some(round)
+        Some(())
     }
 
     /// Draws the faults of a row, with the load of the clients.

@@ -180,16 +180,16 @@ fn a_network_has_only_processes_of_its_node_and_no_way_out() {
 }
 
 #[test]
-fn who_holds_what_nobody_holds_is_asked_twice() {
+fn a_socket_without_a_holder_is_a_suspect_and_not_yet_a_leak() {
     let mut snapshot = clean();
     // The socket with the inode 2 loses its holder.
     snapshot.holders.remove(&2);
     assert_eq!(found(&snapshot), Vec::<String>::new(), "it may have been closed meanwhile");
 
-    let strangers = unattributed_sockets(&snapshot);
-    assert_eq!(strangers.keys().collect::<Vec<_>>(), [&2]);
+    let suspects = unattributed_sockets(&snapshot);
+    assert_eq!(suspects.keys().collect::<Vec<_>>(), [&2]);
     let wanted = "no process of this run holds the end 10.77.0.2:2380 of a connection to 10.77.0.2:50 in the network of n1";
-    assert_eq!(strangers[&2].to_string(), wanted);
+    assert_eq!(suspects[&2].to_string(), wanted);
 
     // In a shared network, any process may hold a connection.
     snapshot.node_networks.clear();

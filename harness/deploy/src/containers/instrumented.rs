@@ -1,5 +1,5 @@
 //! Replaces the native library of the Antithesis SDKs in the containers that have it, so that their assertions are
-//! heard. The replacement is `shim/voidstar.c`.
+//! heard. The replacement is `assertion_library/voidstar.c`.
 //!
 //! The library may come from an image or from a mount, so only a created container shows it. The replacement is mounted
 //! over it, because a copy into the container would change a mounted file of the user. Other containers get no library:

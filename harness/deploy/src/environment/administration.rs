@@ -152,7 +152,7 @@ fn incarnation_after(node: NodeId, incarnation: u32) -> Result<u32, DeployError>
     if incarnation < INCARNATIONS {
         Ok(incarnation + 1)
     } else {
-        Err(DeployError::NoMoreLives { node, incarnations: INCARNATIONS })
+        Err(DeployError::NoMoreIncarnations { node, incarnations: INCARNATIONS })
     }
 }
 

@@ -118,12 +118,7 @@ async fn work_and_heal(
         ending = EndReason::WrongAnswer;
     }
 
-    let limit = match ending {
-        EndReason::Complete => heal_limit(run),
-        EndReason::WrongAnswer => READ_BACK_HEAL_LIMIT,
-        _ => EARLY_HEAL_LIMIT,
-    };
-
+    let limit = heal_limit(run, ending);
     let interrupted = run.signals.reached(1);
     let stuck = cure::hopeless(run);
     let played = tokio::select! {
@@ -238,8 +233,13 @@ fn never_repeated(run: &RunContext<'_>) -> &'static [&'static str] {
     run.workload.properties().reads
 }
 
-fn heal_limit(run: &RunContext<'_>) -> Duration {
-    HEAL_LIMIT + Nemesis::longest_restarts(run.deployment.restart_limit(), run.nodes.len())
+fn heal_limit(run: &RunContext<'_>, ending: EndReason) -> Duration {
+    let restarts = || Nemesis::longest_restarts(run.deployment.restart_limit(), run.nodes.len());
+    match ending {
+        EndReason::Complete => HEAL_LIMIT + restarts(),
+        EndReason::WrongAnswer => READ_BACK_HEAL_LIMIT,
+        _ => EARLY_HEAL_LIMIT,
+    }
 }
 
 /// Starts the workers. A run with brief rounds may also get clients that aim at leader changes and lease expiries.

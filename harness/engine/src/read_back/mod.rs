@@ -106,7 +106,7 @@ pub(super) struct ReadBackClient {
 }
 
 impl ReadBackClient {
-    /// Creates an reader that follows the history from now on. Returns `None` if the promise allows no read-backs.
+    /// Creates a client that follows the history from now on. Returns `None` if the promise allows no read-backs.
     pub(super) fn new(run: &RunContext<'_>, generator: &SharedGenerator) -> Option<Self> {
         let consistency = run.plan.consistency.as_deref();
         let is_linearizable = run.workload.check() == "linearizable"

@@ -41,8 +41,9 @@ impl Plan {
         if request.rate.is_none() && self.rate_per_second != USUAL_RATE {
             flags.push(format!("--rate {}", self.rate_per_second));
         }
-        // Only shards change the number of keys. The request then holds a placeholder.
+        // Only shards change the number of keys. The request then holds a placeholder, which differs from the plan.
         if self.keys != request.keys && self.keys != Request::default().keys {
+            // With `+`, the run may add keys.
             let plus = if self.has_bounded_keys() { "" } else { "+" };
             flags.push(format!("--keys {}{plus}", self.keys));
         }

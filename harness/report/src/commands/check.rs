@@ -150,8 +150,8 @@ fn check_several(
     }
     // A native history is whole, and so is a run.
     let may_be_part = |path: &PathBuf| path.is_file() && !judging::is_native(path);
-    let may_be_parts = endings.len() > 1 && paths.iter().all(may_be_part);
-    terminal::print(&files::totals(&endings, may_be_parts, &style), worst)
+    let may_be_parts_of_one_history = endings.len() > 1 && paths.iter().all(may_be_part);
+    terminal::print(&files::totals(&endings, may_be_parts_of_one_history, &style), worst)
 }
 
 /// Returns the verdict document as one line of JSON. Serializing it cannot fail.

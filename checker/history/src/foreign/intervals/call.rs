@@ -324,7 +324,8 @@ pub(super) fn unclear_flag(f: &str) -> String {
     )
 }
 
-/// Returns what the fields for the outcome say, and the text of the error.
+/// Returns what the fields for the outcome say, and the text of the error. Takes these fields out of `record`, and
+/// updates `notes`.
 fn stated_status(
     record: &mut Record,
     f: &str,
@@ -339,7 +340,7 @@ fn stated_status(
     notes.success = outcome.as_ref().and_then(Value::as_bool);
 
     let cells = || [&kind, &outcome].into_iter().flatten();
-    // The status of a read may be all that it says about its error.
+    // A read without a field for errors may have the text of its error in the status.
     let is_error =
         |cell: &&Value| matches!(Status::of_cell(cell), Err(_) | Ok(Some(Status::Error)));
     let error = error.as_ref().and_then(status::error_text);
@@ -348,6 +349,7 @@ fn stated_status(
         return Ok((Some(Status::NotFound), None));
     }
 
+    // If the fields disagree, the later variant of `Status` wins.
     let mut status = None;
     for cell in cells() {
         status = status.max(Status::of_cell(cell)?);
@@ -362,6 +364,7 @@ fn stated_status(
 
     status = status.max(by_error).max(has_timed_out.then_some(Status::Unknown));
     notes.is_declared_ok = status == Some(Status::Ok);
+    // A field for errors that says `ok` holds no error.
     Ok((status, error.filter(|_| by_error != Some(Status::Ok))))
 }
 

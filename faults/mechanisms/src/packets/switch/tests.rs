@@ -115,6 +115,7 @@ fn a_call_whose_answer_cannot_return_counts_on_the_held_link() {
 fn a_full_lane_loses_the_newest_packets_and_counts_them() {
     let mut lab = Lab::new();
     lab.rule(LinkRule::hold(Heal::Deliver));
+    // Frames of 8,192 bytes, of which the headers of virtio, Ethernet, IP and UDP take 52. The lane holds fewer than 1,000.
     (0..1000).for_each(|number| lab.udp(N1, address(N2), number, 8192 - 52));
     lab.rule(LinkRule::default());
     let kept = QUEUE_LIMIT_BYTES / 8192;

@@ -1,7 +1,7 @@
 // The data of the page, and the part of it that the reader has chosen to see. Times are in microseconds.
 
 /**
- * The part of the data that the scripts use. `page.rs` and `drawing.rs` explain every field.
+ * The part of the data that the scripts use. `content.rs` and `drawing.rs` explain every field.
  * @typedef {object} Page
  * @property {number} end
  * @property {string} unit

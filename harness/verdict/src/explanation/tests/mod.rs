@@ -305,7 +305,8 @@ fn a_node_that_stays_down_may_hold_a_missed_write() {
 }
 
 #[test]
-fn every_violation_has_a_kind_or_is_said_to_have_none() {
+fn each_violation_gets_the_kind_that_describes_it() {
+    // `judged` explains how the operations are written.
     // Either the first read is stale, or the delete has happened and the second one is.
     let ambiguous = "write 1; delete null timeout null; n1:read null; write@x 2; n1:read null 1";
     // The node of the first read may have lost the write.

@@ -177,11 +177,14 @@ impl<'a> Register<'a> {
         surviving.sort_unstable();
 
         let readers: Vec<TxnId> = read_places.clone().map(|place| self.txn(place)).collect();
-        let finals: Vec<usize> =
+        let final_reads: Vec<usize> =
             read_places.clone().filter(|place| self.search.is_final(self.txn(*place))).collect();
-        let is_lost = self.newer_than_all(&finals, causes);
-        let last_readers =
-            if is_lost.contains(&true) { self.last_readers() } else { HashMap::new() };
+        let is_newer_than_final_reads = self.newer_than_all(&final_reads, causes);
+        let last_readers = if is_newer_than_final_reads.contains(&true) {
+            self.last_readers()
+        } else {
+            HashMap::new()
+        };
         let last_read_of_other_version =
             read_places.rev().find(|place| self.reads[*place] != self.reads[last_read]);
 
@@ -190,10 +193,13 @@ impl<'a> Register<'a> {
                 continue;
             };
             let loss = |evidence| Loss { writer, key: self.key, value, evidence };
-            if is_lost[place] && self.search.precedes(writer, self.txn(finals[0])) {
-                let reads = self.loss_reads(place, finals[0], &last_readers);
+            // The write is proven lost if it preceded the final reads, and is newer than all that they returned.
+            if is_newer_than_final_reads[place]
+                && self.search.precedes(writer, self.txn(final_reads[0]))
+            {
+                let reads = self.loss_reads(place, final_reads[0], &last_readers);
                 losses.add_proven(loss(Evidence::FinalReads), reads, || {
-                    self.witnesses(place, &finals, causes)
+                    self.witnesses(place, &final_reads, causes)
                 });
                 continue;
             }
@@ -209,7 +215,7 @@ impl<'a> Register<'a> {
                 None => None,
             };
             let is_outlived =
-                !finals.is_empty() && finals.iter().all(|read| self.misses(*read, place));
+                !final_reads.is_empty() && final_reads.iter().all(|read| self.misses(*read, place));
             if let Some(evidence) = evidence {
                 losses.all.push(loss(evidence));
             } else if is_outlived {
