@@ -79,7 +79,8 @@ async fn a_schedule_is_played_as_written() {
     ]);
 
     let (played, ()) = tokio::join!(play(&stage, &schedule), async {
-        sleep(ms(1200)).await;
+        // Between two polls, so that the order of tasks within one instant does not matter.
+        sleep(ms(1201)).await;
         stage.lead(3);
     });
 
@@ -88,11 +89,11 @@ async fn a_schedule_is_played_as_written() {
     let golden = "0 n2 leads
   500 start partition 1
   500 hold [1>2 2>1 2>3 3>2]
- 1200 n3 leads
- 1240 start pause 2
- 1250 pause n3
- 1560 resume n3
- 1560 end pause 2
+ 1201 n3 leads
+ 1242 start pause 2
+ 1252 pause n3
+ 1562 resume n3
+ 1562 end pause 2
  2500 hold []
  2500 end partition 1
  4000 start kill 3

@@ -16,7 +16,8 @@ mod serve;
 mod shrink;
 
 use crate::args::{self, Cli, Command};
-use crate::{exact, scaffold};
+use crate::exact;
+use crate::scaffold;
 use clients::maelstrom;
 use deploy::{disk_server, hosts, supervisor, traffic};
 use plans::load_model;

@@ -3,7 +3,8 @@
 use crate::args::RunArgs;
 use crate::campaigns::nights::series;
 use crate::campaigns::runs::{first_plan, run_series, run_single};
-use crate::{exact, scaffold};
+use crate::exact;
+use crate::scaffold;
 use deploy::supervisor::open_files;
 use engine::Signals;
 use plans::Plan;
