@@ -96,7 +96,7 @@ pub struct Recording<'a> {
     pub advice: &'a [usize],
     /// For each violation, the result of [`restart_proof`].
     pub diagnoses: &'a [Option<Diagnosis>],
-    /// The result of [`wrong_answers`].
+    /// The result of `wrong_answers`.
     pub answers: &'a [WrongAnswer<'a>],
 }
 
