@@ -173,7 +173,12 @@ fn the_shipped_cluster_does_not_link_the_checker() {
 fn the_mechanisms_know_no_scheduler() {
     let words =
         ["Nemesis", "Schedule", "Round", "Receipt", "faults::Entry", "registry", "class_name"];
-    forbid("faults/mechanisms/src", &words, &[], "a mechanism only does what it is told");
+    forbid(
+        "faults/mechanisms/src",
+        &words,
+        &[],
+        "a mechanism must not depend on schedules or classes of faults",
+    );
 }
 
 #[test]
@@ -181,6 +186,12 @@ fn the_engine_shows_nothing_but_its_report() {
     let why = "the engine sends events, and its caller shows them";
     let except = ["harness/engine/src/phases/judge.rs", "harness/engine/src/phases/reporting.rs"];
     forbid("harness/engine/src", &["report::"], &except, why);
+}
+
+#[test]
+fn the_output_knows_no_command() {
+    let why = "commands call the terminal and the page, and never the other way";
+    forbid("harness/report/src", &["crate::commands"], &["harness/report/src/commands"], why);
 }
 
 #[test]
@@ -300,7 +311,7 @@ fn classes_of_faults_are_named_by_constants() {
     ];
     let literals = classes.map(|class| format!("\"{class}\""));
     forbid(
-        "faults/src harness/verdict/src harness/plans/src harness/engine/src harness/src/campaigns/shrinking",
+        "faults cluster/reference harness/verdict/src harness/plans/src harness/engine/src harness/src/campaigns/shrinking",
         &Vec::from_iter(literals.iter().map(String::as_str)),
         &["faults/src/class_name.rs"],
         "use `faults::class_name`",
@@ -399,29 +410,23 @@ fn the_parts_of_the_program_depend_in_one_direction() {
 
 #[test]
 fn neither_wing_depends_on_the_other() {
-    let running = [
-        "plans",
-        "recording",
-        "systems",
-        "clients",
-        "deploy",
-        "engine",
-        "cluster",
-        "tokio",
-        "mechanisms",
-    ];
+    let running =
+        ["plans", "recording", "systems", "clients", "deploy", "engine", "tokio", "mechanisms"];
+    let judging = ["verdict", "report"];
+    let store = ["cluster", "reference", "tools"];
 
     // Each row is a crate, and the words that its manifest must not contain.
     for (name, absent) in [
-        ("harness/records", &[&running[..], &["verdict", "report"]].concat()[..]),
-        ("harness/verdict", &[&running[..], &["report"]].concat()),
-        ("harness/report", &running),
-        ("harness/recording", &["verdict", "cluster"]),
-        ("harness/systems", &["verdict", "cluster"]),
-        ("harness/plans", &["verdict"]),
-        ("harness/clients", &["verdict", "deploy"]),
-        ("harness/deploy", &["verdict", "clients", "cluster"]),
-        ("harness/engine", &["cluster"]),
+        ("harness/records", [&running[..], &judging, &store].concat()),
+        ("harness/verdict", [&running[..], &["report"], &store].concat()),
+        ("harness/report", [&running[..], &store].concat()),
+        ("harness/recording", [&judging[..], &store].concat()),
+        ("harness/systems", [&judging[..], &store].concat()),
+        ("harness/plans", judging.to_vec()),
+        ("harness/clients", [&judging[..], &store, &["deploy"]].concat()),
+        ("harness/deploy", [&judging[..], &store, &["clients"]].concat()),
+        ("harness/engine", store.to_vec()),
+        ("cluster/reference", [&judging[..], &["deploy", "engine"]].concat()),
     ] {
         let manifest =
             fs::read_to_string(root().join(name).join("Cargo.toml")).expect("a manifest");
@@ -434,8 +439,7 @@ fn neither_wing_depends_on_the_other() {
 
 #[test]
 fn shared_code_names_no_system() {
-    let names =
-        ["etcd", "Etcd", "maelstrom", "Maelstrom", "postgres", "Postgres", "reference::Reference"];
+    let names = ["etcd", "Etcd", "maelstrom", "Maelstrom", "postgres", "Postgres", "reference::"];
     let own = ["etcd", "maelstrom", "postgres", "registry.rs", "lib.rs"]
         .map(|own| format!("harness/clients/src/{own}"));
     // Commands and the parts that serve a particular system may name systems.
@@ -447,6 +451,7 @@ fn shared_code_names_no_system() {
         "harness/src/exact/image/needs.rs",
         "harness/src/scaffold",
         "harness/plans/src/catalog.rs",
+        "harness/verdict/src/checks/mod.rs",
         "cluster/",
         "harness/src/lib.rs",
     ];
@@ -460,13 +465,13 @@ fn shared_code_names_no_system() {
 /// them. Their number must not grow.
 #[test]
 fn no_further_shared_file_names_shards_or_backups() {
-    const FILES_TODAY: usize = 49;
+    const FILES_TODAY: usize = 47;
     // The shards of a night are another thing, and other systems have backups of their own.
     let own_paths =
         ["shard", "backup", "reference", "nights", "args/", "commands/", "harness/clients"];
     let names_them = |(_, line): (usize, &str)| {
         let code = String::from_iter(line.split('"').step_by(2)).to_lowercase();
-        let is_import = ["use ", "mod "].iter().any(|word| code.contains(word));
+        let is_import = code.split_whitespace().take(2).any(|word| word == "use" || word == "mod");
         !is_import && (code.contains("shard") || code.contains("backup"))
     };
 

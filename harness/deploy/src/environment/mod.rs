@@ -5,7 +5,7 @@
 //! | `actions` | what faults do to the process, the disk and the clock of a node |
 //! | `administration` | changes of the members and of the leader |
 //! | `commands` | a system's own faults |
-//! | `restores`, `upgrades` | what the faults `restore` and `upgrade` need |
+//! | `backups`, `upgrades` | what the faults `restore` and `upgrade` need |
 //! | `new_lines` | the lines of logs that a fault can wait for |
 //!
 //! Actions on processes block while they wait for the launcher. They therefore run on the
@@ -13,13 +13,14 @@
 
 mod actions;
 mod administration;
+mod backups;
 mod commands;
 mod new_lines;
-mod restores;
 mod upgrades;
 
 use super::stopping::SHUTDOWN_LIMIT;
 use super::{DeployError, Deployment};
+use backups::RestoreLog;
 use faults::disk::{
     DiskCommand, DiskReply, Disks, FlippedBit, Sightings, TruncatedFile, WatchCommand,
 };
@@ -31,7 +32,6 @@ use history::NodeId;
 use new_lines::NewLines;
 use parking_lot::Mutex;
 use recording::recorder::Journal;
-use restores::RestoreLog;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;

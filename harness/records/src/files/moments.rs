@@ -123,8 +123,8 @@ pub fn update_shared(
 
 /// Adds the shared file of a shard to the one at `path`. Shards may have begun with copies of one file, so the larger of
 /// two counts is kept, and not their sum. Does nothing if the shard has no file.
-pub fn merge_shared(path: &Path, of_shard: &Path) -> Result<(), ResultsError> {
-    let other = Shared::read(of_shard)?;
+pub fn merge_shared(path: &Path, other_path: &Path) -> Result<(), ResultsError> {
+    let other = Shared::read(other_path)?;
     if other.recent.is_empty() {
         return Ok(());
     }
