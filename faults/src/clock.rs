@@ -47,7 +47,7 @@ pub trait Clocks: Send + Sync {
     /// If the node has no clocks of its own.
     fn reading(&self, node: NodeId) -> Result<ClockReading, EnvironmentError>;
 
-    /// Returns whether the node has had timers whose speed cannot be changed during a drift.
+    /// Returns whether the node had timers during a drift that the drift cannot affect. Such timers may expire early.
     ///
     /// # Errors
     /// If the node has no clocks of its own.

@@ -20,7 +20,7 @@
 //! | `nemesis` | the player of schedules and rounds, and the generator of rounds |
 //! | `environment` | the interface to the system under test |
 //! | [`migrate`] | the conversion of data that earlier releases stored |
-//! | `network`, [`message`], [`disk`], [`clock`] | the values that networks, disks and clocks are told |
+//! | `network`, [`message`], [`disk`], [`clock`] | the commands for networks, disks and clocks, and their replies |
 //!
 //! The code that breaks a real network, disk or clock needs Linux, and is in the crate `mechanisms`.
 //!

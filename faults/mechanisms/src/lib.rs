@@ -1,7 +1,7 @@
 //! Breaks networks, disks and clocks on Linux, without root and without changing the machine.
 //!
-//! Each mechanism implements one interface of the crate `faults`, and does what it is told at once. It knows no schedule,
-//! no class of faults and no verdict.
+//! Each mechanism implements one interface of the crate `faults`. The caller decides when a fault begins and ends: this
+//! crate does not use schedules, classes of faults or verdicts.
 //!
 //! | module | implements | with |
 //! |---|---|---|

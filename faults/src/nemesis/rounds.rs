@@ -29,7 +29,7 @@ use tokio::time::Instant;
 /// The length of the fault-free period at the end of the work phase, if that is no more than a quarter of it.
 const QUIET_END: Duration = Duration::from_millis(700);
 
-/// What the nemesis knows about a run, besides its [`ScheduleSettings`].
+/// The facts about a run that the nemesis needs in addition to the [`ScheduleSettings`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[expect(clippy::struct_excessive_bools, reason = "independent facts about a system")]
 pub struct Playback {
@@ -74,8 +74,9 @@ impl Nemesis {
     /// Plays rounds until the work phase is nearly over or `stop` completes. Faults get consecutive ids. Each round that
     /// the user has not written is recorded in [`Environment::moments`].
     ///
-    /// No further fault is injected if the cluster does not recover ([`Run::recovered`](crate::Run::recovered)), or if a fault could
-    /// not be healed. After the planned time, the environment may ask for [more](crate::Run::further_round).
+    /// No further fault is injected if the cluster does not recover ([`Run::recovered`](crate::Run::recovered)), or if
+    /// a fault could not be healed. After the planned time, the environment may ask for
+    /// [more](crate::Run::further_round).
     ///
     /// To measure a failover, `await_takeover` is called when a node is about to be cut off or stopped. It completes
     /// with the time that other nodes needed to take over, or with `None` if they did not miss the node. It may never

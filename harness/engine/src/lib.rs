@@ -1,8 +1,8 @@
 //! Executes one run, from a plan to a verdict.
 //!
 //! [`execute`] takes a resolved [`Plan`](plans::Plan) and an empty run folder, and returns when everything that it started has
-//! ended. It reports progress as [events](records::event::Event) and writes everything that the checks need to the folder as it happens.
-//! If the harness is killed at any moment, `harness check` can therefore still judge the folder.
+//! ended. It reports progress as [events](records::event::Event) and writes everything that the checks need to the
+//! folder as it happens. If the harness is killed at any moment, `harness check` can therefore still judge the folder.
 //!
 //! The phases are deploy → elect → work → heal → settle → final reads → stop → check → report. Read `run` first,
 //! which shows them in one function. Their modules are in `phases`:
@@ -29,10 +29,10 @@
 //! crashed is started again, and so is a stuck cluster (`monitors::cure`). A system that stays stuck ends steps 3 and 4.
 //!
 //! Every wait has a limit. If something outside the system under test fails, the run
-//! returns a [`Failure`](records::values::exit::Failure), which names the node if there is one, and the verdict document says `error`. The history
-//! recorded before the failure is still judged, because a violation in it is real. Nothing is judged if nodes
-//! connected to each other without the proxies, if a host of the nodes was lost (`monitors::audits`), or if a node
-//! crashed and none has ever served (`opening`).
+//! returns a [`Failure`](records::values::exit::Failure), which names the node if there is one, and the verdict
+//! document says `error`. The history recorded before the failure is still judged, because a violation in it is real.
+//! Nothing is judged if nodes connected to each other without the proxies, if a host of the nodes was lost
+//! (`monitors::audits`), or if a node crashed and none has ever served (`opening`).
 
 #![allow(missing_docs, reason = "much is public only for the other crates of the program")]
 #![cfg_attr(test, allow(clippy::disallowed_methods, reason = "tests own their folders"))]

@@ -11,7 +11,7 @@ use records::values::secrets::Secrets;
 use records::{RunFolder, write_json};
 use std::sync::Arc;
 use verdict::VerdictDocument;
-use verdict::judging::{self};
+use verdict::judging;
 
 /// Plays the phases of a run in order, and judges what they have recorded.
 async fn run_phases(setup: RunSetup<'_>) -> Result<RunResult, Failure> {

@@ -267,7 +267,10 @@ impl Fault for Partition {
         let side = if side.is_empty() { chosen } else { &side };
         let mut links = Vec::from_iter(shape.links(nodes, side, &mut random));
 
-        if let (Some(from), Some(shards), [target]) = (from, environment.shards, chosen) {
+        if let Some(from) = from
+            && let Some(shards) = environment.shards
+            && let [target] = chosen
+        {
             let peers = from.peers(shards, nodes, *target, entry.seed);
             links.retain(|link| peers.contains(&link.from) || peers.contains(&link.to));
         }

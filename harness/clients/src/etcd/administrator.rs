@@ -1,7 +1,8 @@
 //! Changes the members and the leader of etcd.
 //!
-//! etcd gives each new member a random ID, and all incarnations of a node have the same address. The incarnation is therefore a part
-//! of the member's name. A member has no name before its first start; it is then the incarnation that was added last.
+//! etcd gives each new member a random ID, and all incarnations of a node have the same address. The incarnation is
+//! therefore a part of the member's name. A member has no name before its first start; it is then the incarnation that
+//! was added last.
 
 use super::api::{MemberListRequest, StatusRequest, Stub, within};
 use super::probe::node_at;

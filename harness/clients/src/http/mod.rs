@@ -1,9 +1,9 @@
 //! HTTP/1.1 and gRPC, with a request and its possible answers for each operation in the file.
 //!
 //! `request` builds a request from its templates, and `connection` carries it. `answer`
-//! says what the response means, by the `rules` and their tests in `condition`. `error_fields` finds errors that the file overlooks.
-//! `versions` keeps what a `cas` needs from earlier answers. `api` has the requests of the workload of that name, and
-//! `probe` the request for a node's role.
+//! says what the response means, by the `rules` and their tests in `condition`. `error_fields` finds errors that the
+//! file overlooks. `versions` keeps what a `cas` needs from earlier answers. `api` has the requests of the workload of
+//! that name, and `probe` the request for a node's role.
 //!
 //! The module `grpc` beside this one turns a request with a body of JSON into a call, and the result into such an answer.
 

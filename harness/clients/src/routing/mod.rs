@@ -1,7 +1,7 @@
 //! A client for protocols with one answer to each request.
 //!
 //! A pinned client begins each operation at its own node. Another client stays with a node until that one fails.
-//! `leader` has the exception: changes whose outcome a redirect would leave unknown.
+//! The exception is a change that a redirect would leave with an unknown outcome; see `leader`.
 //!
 //! Invariants:
 //! - A request is sent again only after a node has answered with a redirect, and only if that says that nothing

@@ -1,7 +1,8 @@
 //! How nodes are launched: the [`Launcher`] trait, and its implementation for local processes.
 //!
 //! `abilities` has the optional parts of a launcher. Read `local` next. `steps` says what it runs, and `files` writes the
-//! files of nodes. `clocks` and `disks` are two of its abilities, and [`disk_server`] is the process behind the disks. `location` says where the user's programs run. `side_logs` completes the logs of nodes.
+//! files of nodes. `clocks` and `disks` are two of its abilities, and [`disk_server`] is the process behind the disks.
+//! `location` says where the user's programs run. `side_logs` completes the logs of nodes.
 //!
 //! A launcher only does what it is told. It never restarts a node, and does not decide whether an
 //! exit was expected; the deployment does both.

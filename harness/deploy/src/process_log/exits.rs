@@ -23,7 +23,9 @@ impl ProcessLog {
     /// Records an action that may end a node's running process. Must be called before the action.
     /// Returns the process ID.
     pub(crate) fn record_intent(&mut self, node: NodeId, intent: Intent) -> Option<i32> {
-        if let (Intent::Stop, Some((log, _))) = (intent, self.outputs.get(&node)) {
+        if intent == Intent::Stop
+            && let Some((log, _)) = self.outputs.get(&node)
+        {
             self.stopped_at.entry(node).or_insert_with(|| length(log));
         }
         if intent == Intent::PermitExit {

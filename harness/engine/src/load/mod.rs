@@ -324,11 +324,12 @@ impl Load for ClientLoad {
     fn ask_before_stop<'a>(&'a self, run: &'a RunContext<'_>) -> PhaseFuture<'a> {
         Box::pin(async move {
             let hooks = &run.nemesis_hooks;
-            let read_back_client = hooks.read_back_client().filter(|_| !hooks.has_unhealed());
-            let Some((read_back_client, generator)) = read_back_client.zip(self.generator.get())
-            else {
+            if hooks.has_unhealed() {
                 return Ok(());
-            };
+            }
+            let Some(read_back_client) = hooks.read_back_client() else { return Ok(()) };
+            let Some(generator) = self.generator.get() else { return Ok(()) };
+
             let context = &run.worker_context;
             let live = run.deployment.serving(run.deployment.live());
             let limit = settle_limit(run).min(LAST_READ_BACK_LIMIT);

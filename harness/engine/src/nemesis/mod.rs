@@ -1,6 +1,6 @@
 //! Connects the nemesis with the run's clock, leader, history and receipts. `leaders` and `run` implement these
-//! parts of its environment, and the deployment provides the rest. `signs` recognizes a failover in any system, and `moments` carries what the
-//! nemesis learns from run to run.
+//! parts of its environment, and the deployment provides the rest. `signs` recognizes a failover in any system, and
+//! `moments` carries what the nemesis learns from run to run.
 
 mod leaders;
 pub(super) mod moments;

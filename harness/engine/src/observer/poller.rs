@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 /// The timeout of a status request.
 const LIMIT: Duration = Duration::from_millis(250);
-/// A node whose answer looks stuck for this long is asked on a new connection. This is also the longest timeout.
+/// If the status of a node looks stuck for this long, the poller reconnects. This is also the longest timeout of a poll.
 const PATIENCE: Duration = Duration::from_secs(2);
 
 /// Polls the status of one node.

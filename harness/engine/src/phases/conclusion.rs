@@ -11,7 +11,7 @@ use records::values::exit::Failure;
 use std::sync::Arc;
 use tracing::debug;
 
-/// Concludes a run whose work is complete, unless a signal arrives or the cluster stays stuck.
+/// Waits for the recovery and makes the final reads. Ends early if a signal arrives or the cluster stays stuck.
 pub(crate) async fn conclude(
     run: &mut RunContext<'_>,
     programs: &Programs,

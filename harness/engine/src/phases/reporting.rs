@@ -53,9 +53,10 @@ pub(super) async fn fetch(run: &RunContext<'_>, kind: FileKind) {
 /// Keeps the messages around the first failure, if the nodes have recorded theirs.
 async fn write_messages(run: &RunContext<'_>, recorded: &CheckInput, verdict: &VerdictDocument) {
     let nodes = &run.deployment.tested_system().profile().nodes;
+    let Some(format) = nodes.messages else { return };
     let injections = injections(&recorded.receipts, &recorded.history.nemesis);
-    let scene = scene(verdict, &injections, &recorded.observations);
-    let (Some(format), Some(scene)) = (nodes.messages, scene) else { return };
+    let Some(scene) = scene(verdict, &injections, &recorded.observations) else { return };
+
     let recording = MessageRecording {
         nodes: run.plan.nodes,
         // The start of the run on the machine's clock.

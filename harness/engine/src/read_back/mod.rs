@@ -326,7 +326,7 @@ impl ReadBackClient {
         failed.iter().map(|key| read_of(key)).chain(reads).collect()
     }
 
-    /// Ends the last read-back, whose first part were the final reads since `from`.
+    /// Ends the last read-back. The final reads since `from` count as its first part.
     pub(super) async fn conclude(
         &self,
         from: Nanos,

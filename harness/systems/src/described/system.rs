@@ -72,8 +72,8 @@ impl System for DescribedSystem {
         {
             return protocol.probe(probe_address);
         }
-        let command = spec.and_then(|spec| self.description.kind_of(spec.node).probe.as_ref());
-        let (Some(spec), Some(command)) = (spec, command) else {
+        let Some(spec) = spec else { return Box::new(NoProbe) };
+        let Some(command) = &self.description.kind_of(spec.node).probe else {
             return Box::new(NoProbe);
         };
         let values = self.lifecycle.node_values(spec).with_probe_address(probe_address);

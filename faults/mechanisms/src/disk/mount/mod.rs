@@ -185,8 +185,8 @@ impl Mount {
     }
 
     /// Serves the kernel and the controller until the controller closes its connection. Each command and each reply is
-    /// one line of JSON. A reply is a [`DiskReply`](faults::disk::DiskReply), [`Sightings`](faults::disk::Sightings) or an error message. The first reply is unsolicited, and signals
-    /// that the disk is mounted.
+    /// one line of JSON. A reply is a [`DiskReply`](faults::disk::DiskReply), [`Sightings`](faults::disk::Sightings) or
+    /// an error message. The first reply is unsolicited, and signals that the disk is mounted.
     ///
     /// # Errors
     /// If the connection to the kernel or to the controller breaks.
